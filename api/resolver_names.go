@@ -21,6 +21,10 @@ import (
 // it waits up to 1 s for IPv4 addresses. Responses are not cached, so programs that dial often
 // should reuse connections.
 //
+// Concurrent calls of one Net share the lookup of a name, unless their deadlines give the servers
+// different times (see Timeout). A call that is cancelled or times out does not fail the other calls.
+// The hosts of package sim do not share lookups.
+//
 // The machine's hosts file, resolv.conf, nsswitch.conf and /etc/services are not read. A program
 // that needs them must read them itself, for example with [ParseHosts]. The exception is a
 // transport that implements [NetSockets], where the zero value uses the machine's resolver.

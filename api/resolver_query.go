@@ -65,23 +65,34 @@ func (n *Net) query(ctx context.Context, k *Names, until time.Time, questions []
 	tries := k.tries()
 	for i := range tries {
 		now := n.lib.timers.Now()
-		err := ctx.Err()
-		if err == nil && !until.IsZero() && !now.Before(until) {
-			err = os.ErrDeadlineExceeded
-		}
-		if err != nil {
+		if err := interruption(ctx, now, until); err != nil {
 			failUnanswered(questions, err)
 			return
 		}
-		limit := now.Add(k.timeout())
-		if s := attemptLimit(now, until, tries-i, minServerTimeout); !s.IsZero() && s.Before(limit) {
-			limit = s
-		}
+		limit := k.serverLimit(now, until, tries-i)
 		n.queryServer(ctx, k.Servers[i%len(k.Servers)], limit, questions)
 		if answered(questions) {
 			return
 		}
 	}
+}
+
+// interruption returns an error if ctx is done, or if the deadline until is set and has passed.
+func interruption(ctx context.Context, now, until time.Time) error {
+	err := ctx.Err()
+	if err == nil && !until.IsZero() && !now.Before(until) {
+		return os.ErrDeadlineExceeded
+	}
+	return err
+}
+
+// serverLimit returns the deadline for the next server, in a lookup that has a number of tries left.
+func (k *Names) serverLimit(now, until time.Time, tries int) time.Time {
+	limit := now.Add(k.timeout())
+	if share := attemptLimit(now, until, tries, minServerTimeout); !share.IsZero() && share.Before(limit) {
+		return share
+	}
+	return limit
 }
 
 const (

@@ -1,0 +1,125 @@
+package api_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
+// slowNames has a server whose responses are late, so that lookups overlap.
+var slowNames = lanConfig{zone: zone{
+	"www.test.":   {"A 10.0.0.9", "AAAA fd00::9", "LATE A", "LATE AAAA"},
+	"empty.test.": {"LATE A"},
+}}
+
+// startDial starts a dial, and returns when that dial waits. The channel receives the dial's error.
+func (l *lan) startDial(ctx context.Context, timeout time.Duration, network, name string) <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		d := api.Dialer{Net: l.client, Timeout: timeout}
+		c, err := d.DialContext(ctx, network, name+":9")
+		if err == nil {
+			c.Close()
+		}
+		result <- err
+	}()
+	synctest.Wait()
+	return result
+}
+
+// dialsEnd waits for dials, and checks their errors.
+func (l *lan) dialsEnd(want error, dials ...<-chan error) {
+	l.Helper()
+	for i, dial := range dials {
+		if err := <-dial; !errors.Is(err, want) {
+			l.Errorf("dial %d: %v, want %v", i, err, want)
+		}
+	}
+}
+
+func TestDialsShareALookup(t *testing.T) {
+	onLAN(t, slowNames, func(l *lan) {
+		for range 2 { // the result is not cached
+			var dials []<-chan error
+			for i := range 500 {
+				dials = append(dials, l.startDial(ctx, time.Duration(i)*time.Minute, "udp", "www.test"))
+			}
+			l.dialsEnd(nil, dials...)
+			l.took("the dials", lateness)
+			if got := l.server.queries(); len(got) != 2 {
+				l.Errorf("%d queries, want one for each family", len(got))
+			}
+		}
+	})
+}
+
+func TestDialsShareAFailedLookup(t *testing.T) {
+	onLAN(t, slowNames, func(l *lan) {
+		dials := map[string]<-chan error{}
+		for _, name := range []string{"empty.test", "EMPTY.test"} {
+			dials[name] = l.startDial(ctx, 0, "udp4", name)
+		}
+		for name, dial := range dials {
+			var dns *net.DNSError
+			if err := <-dial; !errors.As(err, &dns) || !dns.IsNotFound || dns.Name != name {
+				l.Errorf("%s: %v", name, err)
+			}
+		}
+		l.queried("both spellings", "udp A empty.test.")
+	})
+}
+
+func TestCancelSparesASharedLookup(t *testing.T) {
+	onLAN(t, slowNames, func(l *lan) {
+		firstCtx, cancelFirst := context.WithCancel(ctx)
+		secondCtx, cancelSecond := context.WithCancel(ctx)
+		first := l.startDial(firstCtx, 0, "udp4", "www.test")
+		second := l.startDial(secondCtx, 0, "udp4", "www.test")
+		third := l.startDial(ctx, 0, "udp4", "www.test")
+		fourth := l.startDial(ctx, 0, "udp4", "www.test")
+
+		cancelSecond()
+		l.dialsEnd(context.Canceled, second)
+		l.queried("a waiting dial is cancelled", "udp A www.test.")
+		cancelFirst()
+		l.dialsEnd(context.Canceled, first)
+		l.took("the cancels", 0)
+		l.dialsEnd(nil, third, fourth)
+		l.queried("the querying dial is cancelled", "udp A www.test.")
+	})
+}
+
+func TestSharedLookupKeepsEachTimeout(t *testing.T) {
+	onLAN(t, slowNames, func(l *lan) {
+		first := l.startDial(ctx, 800*time.Millisecond, "udp4", "www.test")
+		shorter := l.startDial(ctx, 600*time.Millisecond, "udp4", "www.test")
+		time.Sleep(500 * time.Millisecond)
+		longer := l.startDial(ctx, 2900*time.Millisecond, "udp4", "www.test")
+		l.queried("three dials", "udp A www.test.")
+		l.dialsEnd(context.DeadlineExceeded, shorter)
+		l.took("the shorter timeout", 600*time.Millisecond)
+		l.dialsEnd(context.DeadlineExceeded, first)
+		l.dialsEnd(nil, longer)
+	})
+}
+
+// Each later dial would fail or be late if it waited for the first dial's lookup.
+func TestDifferentLookupsAreNotShared(t *testing.T) {
+	onLAN(t, slowNames, func(l *lan) {
+		l.client.SetNames(api.Names{Servers: []netip.AddrPort{noServer, firstServer}, Attempts: 1})
+		first := l.startDial(ctx, 0, "udp4", "www.test")
+		otherFamily := l.startDial(ctx, 0, "udp6", "www.test")
+		hurried := l.startDial(ctx, 4*time.Second, "udp4", "www.test")
+		l.client.SetNames(api.Names{Servers: []netip.AddrPort{firstServer}})
+		otherServers := l.startDial(ctx, 0, "udp4", "www.test")
+		l.dialsEnd(nil, otherServers)
+		l.took("the dial with other servers", lateness)
+		l.dialsEnd(nil, first, otherFamily, hurried)
+	})
+}
