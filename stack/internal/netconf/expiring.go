@@ -44,6 +44,11 @@ func (l *expiring[T]) renew(value T, now time.Time, lifetime time.Duration) (ign
 	return 0
 }
 
+// remove removes a value, if the list has it.
+func (l *expiring[T]) remove(value T) {
+	*l = slices.DeleteFunc(*l, func(e entry[T]) bool { return e.value == value })
+}
+
 // prune removes the values that have expired, and the values that were last advertised before the
 // time before. It returns the number of removed values.
 func (l *expiring[T]) prune(now, before time.Time) int {

@@ -66,7 +66,7 @@ func (i *iface) handleAdvertisement(a advertisement) {
 	for _, o := range a.options {
 		switch o := o.(type) {
 		case header.NDPPrefixInformation:
-			ra.updatePrefix(o, now)
+			i.updatePrefix(o, now)
 		case header.NDPRouteInformation:
 			to, err := o.Prefix()
 			if err == nil && !isMapped(to) && o.RoutePreference() != header.ReservedRoutePreference {
@@ -115,7 +115,8 @@ func (ra *advertised) updateRoute(to netip.Prefix, via netip.Addr, p header.NDPR
 }
 
 // updatePrefix applies a prefix information option (RFC 4862, section 5.5.3).
-func (ra *advertised) updatePrefix(o header.NDPPrefixInformation, now time.Time) {
+func (i *iface) updatePrefix(o header.NDPPrefixInformation, now time.Time) {
+	ra := &i.ra
 	p := gv.SubnetPrefix(o.Subnet())
 	valid := o.ValidLifetime()
 	// A multicast prefix would make gVisor panic at the next neighbour advertisement.
@@ -132,6 +133,9 @@ func (ra *advertised) updatePrefix(o header.NDPPrefixInformation, now time.Time)
 	if isUsable && isNew {
 		ra.learned = now
 	}
+	if forAddrs && o.PreferredLifetime() > 0 && ra.valid.find(p) == nil {
+		i.makeRoomForPrefix(now)
+	}
 	if o.OnLinkFlag() {
 		ra.ignored += ra.onLink.renew(p, now, valid)
 	}
@@ -139,7 +143,7 @@ func (ra *advertised) updatePrefix(o header.NDPPrefixInformation, now time.Time)
 		return
 	}
 	if e := ra.valid.find(p); e != nil {
-		// A forged advertisement must not invalidate an address in less than two hours.
+		// A forged lifetime must not invalidate an address in less than two hours.
 		valid = max(valid, min(e.until.Sub(now), 2*time.Hour))
 	} else if len(ra.valid) >= maxAutoAddrs {
 		if valid > 0 {

@@ -3,8 +3,10 @@ package netconf
 import (
 	"crypto/sha256"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -25,6 +27,26 @@ const (
 	maxAutoAddrs = 10 // the limit on an interface's addresses under advertised prefixes
 	idRetries    = 3  // the limit on addresses generated after a duplicate (RFC 7217, section 7)
 )
+
+// makeRoomForPrefix removes the deprecated prefix that was advertised least recently, if the
+// interface has its maximum of addresses. Old prefixes may stay valid for weeks, so a network that
+// renumbers daily would otherwise leave the host without a working address.
+func (i *iface) makeRoomForPrefix(now time.Time) {
+	ra := &i.ra
+	if len(ra.valid) < maxAutoAddrs {
+		return
+	}
+	ra.preferred.prune(now, time.Time{}) // the current advertisement may have deprecated a prefix
+	isPreferred := func(e entry[netip.Prefix]) bool { return ra.preferred.find(e.value) != nil }
+	deprecated := slices.DeleteFunc(slices.Clone(ra.valid), isPreferred)
+	if len(deprecated) == 0 {
+		return
+	}
+	stalest := slices.MinFunc(deprecated, func(a, b entry[netip.Prefix]) int { return a.seen.Compare(b.seen) })
+	ra.valid.remove(stalest.value)
+	ra.onLink.remove(stalest.value)
+	i.log(slog.LevelDebug, "a deprecated prefix is removed to make room for a new prefix", "prefix", stalest.value)
+}
 
 // updateAutoAddrs gives an interface an address under each of its valid prefixes, and removes the
 // other generated addresses. moved is true if the removed addresses belong to a network that the

@@ -295,6 +295,51 @@ func TestLifetimesOfAddresses(t *testing.T) {
 	}
 }
 
+// TestRenumbering: at the limit of addresses, a new prefix replaces the stalest deprecated prefix.
+func TestRenumbering(t *testing.T) {
+	const month = 30 * 86400
+	w := newWorld(t, 1)
+	r := stacktest.NewRouter(w.link())
+	h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
+	prefix := func(n byte) netip.Prefix { return netip.PrefixFrom(netip.AddrFrom16([16]byte{0xfd, n}), 64) }
+	preferred := func(n byte) []byte { return stacktest.PrefixInfo(prefix(n), 0xc0, month, month) }
+	deprecated := func(n byte) []byte { return stacktest.PrefixInfo(prefix(n), 0xc0, month, 0) }
+	advertise := func(options ...[]byte) {
+		r.Options = slices.Concat(options...)
+		r.Advertise()
+		w.pass(5 * time.Second)
+	}
+	check := func(what string, want ...byte) {
+		t.Helper()
+		var got []byte
+		for _, a := range advertisedOf(h).Addrs {
+			got = append(got, a.Addr().As16()[1])
+			if !w.has6(a.Addr()) || !hasRoute(h, a.Masked().String(), "") {
+				t.Errorf("%s: %v does not answer, or is not on-link", what, a)
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: the host has the prefixes %v, want %v", what, got, want)
+		}
+	}
+
+	for n := range byte(11) {
+		advertise(preferred(n))
+	}
+	check("all are preferred", 0, 1, 2, 3, 4, 5, 6, 7, 8, 9)
+	advertise(deprecated(5))
+	advertise(deprecated(2))
+	advertise(deprecated(10), preferred(9))
+	check("no preferred prefix is new", 0, 1, 2, 3, 4, 5, 6, 7, 8, 9)
+	advertise(preferred(10))
+	check("two are deprecated", 0, 1, 2, 3, 4, 6, 7, 8, 9, 10)
+	advertise(preferred(2))
+	for n := byte(10); n < 40; n++ {
+		advertise(deprecated(n), preferred(n+1))
+	}
+	check("after 30 changes", 0, 1, 2, 3, 4, 6, 7, 8, 9, 40)
+}
+
 // TestSolicitsUntilAnswered: the host asks for routers ever more rarely (RFC 7559), and stops when one has answered.
 func TestSolicitsUntilAnswered(t *testing.T) {
 	w := newWorld(t, 1)
