@@ -2,8 +2,10 @@ package bridge
 
 import (
 	"encoding/binary"
+	"math"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -51,4 +53,33 @@ func removeSources(h *offload.Headers, packet []byte) {
 	sum, count := message[2:4], message[size-2:size]
 	checksum.Put(sum, checksum.Combine(binary.BigEndian.Uint16(sum), binary.BigEndian.Uint16(count)))
 	clear(count)
+}
+
+// addRouterAlert inserts the Router Alert option (RFC 2113) into an IGMP query that has no IP
+// options, and updates h. IGMPv1 is older than that option, and some switches omit it in later
+// versions too. Linux answers all these queries. Other messages of mayBeQuery stay unchanged.
+//
+// Upstream cause (network/ipv4/igmp.go): isPacketValidLocked requires the option in every message.
+// Proposed fix: Do not require it in queries.
+func addRouterAlert(h *offload.Headers, v *buffer.View) {
+	option := []byte{byte(header.IPv4OptionRouterAlertType), header.IPv4OptionRouterAlertLength, 0, 0}
+	ip := header.IPv4(v.AsSlice()[h.L3:])
+	message := header.IGMP(v.AsSlice()[h.L4:])
+	isQuery := h.Version == 4 && len(message) > 0 && message.Type() == header.IGMPMembershipQuery
+	hasRoom := len(ip)+len(option) <= math.MaxUint16
+	if !isQuery || !hasBasicHeaders(h) || !hasRoom || !ip.IsChecksumValid() {
+		return
+	}
+	rest := append(option, message...)
+	v.CapLength(h.L4)
+	v.Write(rest)
+	h.L4 += len(option)
+	h.Payload += len(option)
+	h.Total += len(option)
+
+	ip = v.AsSlice()[h.L3:] // Write may have moved the packet
+	ip.SetHeaderLength(uint8(h.L4 - h.L3))
+	ip.SetTotalLength(uint16(len(ip)))
+	ip.SetChecksum(0)
+	ip.SetChecksum(^ip.CalculateChecksum())
 }

@@ -62,5 +62,6 @@ func (in *gvisorInput) trimAndRewrite(h *offload.Headers, v *buffer.View) {
 		assumeMTU(h, v.AsSlice())
 	case mayBeQuery(h) && !in.isForOtherHost(h):
 		removeSources(h, v.AsSlice())
+		addRouterAlert(h, v)
 	}
 }
