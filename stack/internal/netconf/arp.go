@@ -27,7 +27,7 @@ func (m *Manager) wrapARP(f stack.NetworkProtocolFactory) stack.NetworkProtocolF
 }
 
 func (p arpProtocol) NewEndpoint(nic stack.NetworkInterface, t stack.TransportDispatcher) stack.NetworkEndpoint {
-	nic = &interfaceLayer{nic, p.m}
+	nic = &interfaceLayer{NetworkInterface: nic, m: p.m}
 	ep := p.NetworkProtocol.NewEndpoint(nic, t)
 	if r, ok := ep.(resolver); ok {
 		return &arpEndpoint{resolver: r, nic: nic}

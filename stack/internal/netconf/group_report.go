@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"slices"
 
-	"gvisor.dev/gvisor/pkg/tcpip"
+	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
@@ -18,13 +18,6 @@ import (
 // the keys.
 type reports struct{ held []report }
 
-// A report is a packet that is held back, to be sorted among the other reports of the same turn.
-type report struct {
-	nic stack.NetworkInterface
-	to  tcpip.LinkAddress
-	pkt *stack.PacketBuffer
-}
-
 // isReport reports whether a packet is an IGMP or MLD message.
 func isReport(pkt *stack.PacketBuffer) bool {
 	ip := pkt.NetworkHeader().Slice()
@@ -36,10 +29,22 @@ func isReport(pkt *stack.PacketBuffer) bool {
 		header.IPv6(ip).NextHeader() == uint8(header.IPv6HopByHopOptionsExtHdrIdentifier)
 }
 
-// hold keeps a reference to a report until the next call of send.
-func (r *reports) hold(nic stack.NetworkInterface, to tcpip.LinkAddress, pkt *stack.PacketBuffer) {
-	sortRecords(pkt)
-	r.held = append(r.held, report{nic, to, pkt.IncRef()})
+// hold keeps a report until the next call of send. The map also decides which groups share a
+// packet, so hold joins the packets of a long report, and send splits them again after sorting.
+func (r *reports) hold(next report) {
+	if n := len(r.held); n > 0 && next.continues(r.held[n-1]) {
+		r.held[n-1].pkt.Data().AppendView(buffer.NewViewWithData(next.records()))
+		return
+	}
+	next.pkt.IncRef()
+	r.held = append(r.held, next)
+}
+
+// continues reports whether r has records for which the previous report had no room.
+func (r report) continues(previous report) bool {
+	size := r.recordSize()
+	isSameKind := r.nic.ID() == previous.nic.ID() && size > 0 && size == previous.recordSize()
+	return isSameKind && previous.pkt.Size()+size > previous.mtu
 }
 
 // send sends the held reports, in an order that depends only on their content.
@@ -51,6 +56,7 @@ func (r *reports) send() {
 	// order.
 	var ids []uint16
 	for _, m := range r.held {
+		m.sortRecords()
 		if m.pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber {
 			ids = append(ids, header.IPv4(m.pkt.NetworkHeader().Slice()).ID())
 		}
@@ -70,7 +76,7 @@ func (r *reports) send() {
 			ip.SetChecksum(^ip.CalculateChecksum())
 			ids = ids[1:]
 		}
-		m.nic.WritePacketToRemote(m.to, m.pkt)
+		m.write()
 		m.pkt.DecRef()
 	}
 	clear(r.held)
@@ -83,25 +89,13 @@ func payloadOf(pkt *stack.PacketBuffer) []byte {
 	return b
 }
 
-// sortRecords sorts the groups of an IGMPv3 or MLDv2 report. All records have the same
-// length, because gVisor lists no sources. The checksum stays valid, because it does not
-// depend on the order of words.
-func sortRecords(pkt *stack.PacketBuffer) {
-	const headerLen = 8 // in both protocols
-	b := payloadOf(pkt)
-	if len(b) < headerLen {
+// sortRecords sorts the groups of an IGMPv3 or MLDv2 report. The checksum stays valid, because it
+// does not depend on the order of words.
+func (r report) sortRecords() {
+	size := r.recordSize()
+	if size == 0 {
 		return
 	}
-	var size int // the length of a record
-	switch {
-	case pkt.NetworkProtocolNumber == header.IPv4ProtocolNumber && b[0] == uint8(header.IGMPv3MembershipReport):
-		size = 8
-	case pkt.NetworkProtocolNumber == header.IPv6ProtocolNumber && b[0] == uint8(header.ICMPv6MulticastListenerV2Report):
-		size = 20
-	default:
-		return
-	}
-	records := slices.Collect(slices.Chunk(bytes.Clone(b[headerLen:]), size))
-	slices.SortFunc(records, bytes.Compare)
-	copy(b[headerLen:], slices.Concat(records...))
+	records := slices.SortedFunc(slices.Chunk(r.records(), size), bytes.Compare)
+	copy(r.records(), slices.Concat(records...))
 }

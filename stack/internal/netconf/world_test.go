@@ -31,9 +31,14 @@ type world struct {
 
 func newWorld(t *testing.T, seed uint64) *world {
 	t.Helper()
+	return newWorldWithMTU(t, seed, 1500)
+}
+
+func newWorldWithMTU(t *testing.T, seed uint64, mtu int) *world {
+	t.Helper()
 	w := &world{t: t, now: time.Date(2026, 1, 2, 0, 0, 0, 0, time.UTC), rng: rand.New(rand.NewPCG(seed, 7))}
 	var err error
-	w.dev, w.far, err = loopback.Pair(loopback.Config{NoGSO: true})
+	w.dev, w.far, err = loopback.Pair(loopback.Config{NoGSO: true, MTU: mtu})
 	w.check(err)
 	t.Cleanup(func() { w.far.Close() })
 	w.rx, w.tx, err = w.far.Queue(0)
