@@ -7,6 +7,7 @@
 //   - The host neither panics nor hangs.
 //   - Every byte that the program reads was sent as payload, and a stream's bytes are in order.
 //   - A router forwards payload unchanged.
+//   - The host never makes a packet that its own device refuses.
 //   - Under a flood, the heap levels off within the bounds of docs/reference/limits.md.
 //   - Afterwards, the host still serves a new client.
 //

@@ -136,14 +136,18 @@ func (p *program) check(read []byte, from net.Addr) {
 	}
 }
 
-// act sends a datagram or a ping, opens a connection, or joins or leaves a group. It ignores
+// act sends a datagram or a ping, opens a connection, or joins or leaves groups. It ignores
 // errors, because earlier packets may have taken away the host's routes or addresses.
 func (p *program) act(d *dice) {
 	f := pick(d, families...)
 	data := pattern[:d.size()]
 	switch d.intN(6) {
 	case 0:
-		pick(d, p.echo.JoinGroup, p.echo.LeaveGroup)(f.group)
+		change := pick(d, p.echo.JoinGroup, p.echo.LeaveGroup)
+		change(f.group)
+		for n := range mostly(d, 0, 200) { // more than fit into one report
+			change(nth(f.group, n))
+		}
 	case 1, 2:
 		to := netip.AddrPortFrom(pick(d, f.router, f.remote), peerPort)
 		p.running.Go(func() { p.dial(to, data) })

@@ -139,6 +139,7 @@ func sendQuery(w *world, d *dice) {
 	}
 	if f == v4 {
 		p.body[0] = mostly(d, p.body[0], 0x12, 0x16, 0x17, 0x22)
+		p.options = mostly(d, p.options, nil)
 	} else {
 		p.body[0] = mostly(d, p.body[0], 131, 132, 143)
 	}

@@ -42,6 +42,7 @@ func inWorld(t *testing.T, m mode, d *dice, limits stack.Limits, f func(*world))
 		w.settle()
 		f(w)
 		w.checkService()
+		w.checkRefusals()
 	}
 	if m.inRealTime {
 		run(t)
@@ -185,6 +186,17 @@ func (w *world) checkService() {
 				w.answers(f, udp, datagram(peerPort, echoPort, zeros(9)), func(p packet) bool { return len(p.payload()) == 9 }) &&
 				w.answers(f, tcp, segment{from: peerPort, to: echoPort, flags: syn}.bytes(), func(p packet) bool { return p.flags() == syn|ack })
 		})
+	}
+}
+
+// checkRefusals requires that no packet of the host was dropped for its length or its format.
+func (w *world) checkRefusals() {
+	for _, i := range w.host.Counters().Interfaces {
+		for _, reason := range []string{"tx-runt", "tx-too-long", "tx-offload", "tx-bad-meta", "tx-chained", "tx-rejected", "tx-malformed"} {
+			if n := i.Drops[reason]; n > 0 {
+				w.t.Errorf("the device of interface %s has refused %d packets as %s", i.Name, n, reason)
+			}
+		}
 	}
 }
 
