@@ -62,8 +62,7 @@ func (l *LibOS) newLoadMeter(warning string) *loadMeter {
 	root := cmp.Or(l.root, l)
 	warn := func() {
 		if runtime.GOMAXPROCS(0) > 1 && !root.warnedOfLoad.Swap(true) {
-			// The log handler may write to a socket, which needs the mutex.
-			go l.cfg.Logger.Warn(warning, "cores", len(l.cores))
+			l.cfg.Logger.Warn(warning, "cores", len(l.cores))
 		}
 	}
 	return &loadMeter{cores: l.cores, saturated: warn, period: loadPeriod, start: time.Now()}

@@ -44,7 +44,7 @@ func (f definedFlags) hostLogger(log *slog.Logger) *slog.Logger {
 	return slog.New(warnings{slog.DiscardHandler, f})
 }
 
-// Logger returns the logger that receives the host's warnings, or nil.
+// Logger returns the logger that receives the host's warnings, or nil. That logger never blocks.
 func (v hostView) Logger() *slog.Logger { return v.Owner.log }
 
 // warnings is a slog.Handler for warn. It supports neither With nor groups, which a host does not use.

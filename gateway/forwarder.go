@@ -42,7 +42,8 @@ type Forwarder struct {
 	MaxConversations int
 
 	// Logger receives a warning when a limit first drops a datagram, and then at most once a minute.
-	// If it is nil, the drops are only counted.
+	// If it is nil, the drops are only counted. Its handler runs on a separate goroutine, for which
+	// ServePackets waits up to a second before it returns.
 	Logger *slog.Logger
 
 	Counters // may be read at any time

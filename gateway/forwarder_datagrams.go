@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 )
 
 // An addressedConn is a packet connection with several addresses. It returns to which of them a
@@ -96,8 +98,10 @@ var checkInterval = time.Second
 func (f *Forwarder) ServePackets(ctx context.Context, pc net.PacketConn) error {
 	pc = withLocalAddrs(pc)
 	d := &datagrams{Forwarder: f, pc: pc, idle: cmp.Or(f.Idle, defaultIdle), conversations: map[conversationKey]*conversation{}}
-	d.conversationsFull.logger = f.Logger
-	d.queueFull.logger = f.Logger
+	logger, logQueue := logqueue.Wrap(f.Logger)
+	defer logQueue.Flush()
+	d.conversationsFull.logger = logger
+	d.queueFull.logger = logger
 	b := new(buffer)
 	return serveUntilError(ctx, pc, func(ctx context.Context, running *sync.WaitGroup) error {
 		n, key, err := d.read(b[:])

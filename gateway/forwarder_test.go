@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -45,7 +46,7 @@ func TestForwarderOutlastsEMFILEAndResetsAtItsEnd(t *testing.T) {
 
 func TestForwarderLimitsConversations(t *testing.T) {
 	pc, f := must(net.ListenPacket("udp", "127.0.0.1:0")), Forwarder{Target: echo(t, "udp"), MaxConversations: 1}
-	log := make(logLines, 10)
+	log := make(logLines) // blocks the handler
 	f.Logger = log.logger()
 	background(t, func(ctx context.Context) error { return f.ServePackets(ctx, pc) })
 	first, second := guarded(t, must(net.Dial("udp", pc.LocalAddr().String()))), guarded(t, must(net.Dial("udp", pc.LocalAddr().String())))
@@ -53,8 +54,10 @@ func TestForwarderLimitsConversations(t *testing.T) {
 	second.Write(nil)
 	second.Write(nil)
 	testenv.WaitUntil(t, "the dropped datagrams", func() bool { return f.Dropped.Load() == 2 })
-	log.expectOnce(t, "Forwarder.MaxConversations")
 	checkEcho(t, first, "hello")
+	if line := <-log; !strings.Contains(line, "Forwarder.MaxConversations") {
+		t.Errorf("the log has %q", line)
+	}
 }
 
 // A conversation keeps its port if its target never replies, and after a datagram that cannot be sent.

@@ -15,6 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail/core"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/internal/testutil/echotest"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -112,13 +113,16 @@ func (l logLines) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// expectOnce checks that exactly one of the lines so far contains text.
+// expectOnce waits for a line that contains text, and checks that no other line so far does.
 func (l logLines) expectOnce(t *testing.T, text string) {
 	t.Helper()
 	var all string
-	for len(l) > 0 {
-		all += <-l
-	}
+	testenv.WaitUntil(t, "the log has "+text, func() bool {
+		for len(l) > 0 {
+			all += <-l
+		}
+		return strings.Contains(all, text)
+	})
 	if strings.Count(all, text) != 1 {
 		t.Errorf("the log is %q, want one line with %q", all, text)
 	}

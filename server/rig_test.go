@@ -26,6 +26,8 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/server"
 )
@@ -239,6 +241,7 @@ func (r *rig) serve(s *server.Server) {
 		if n := r.open.Load(); n != 0 {
 			r.Errorf("OnClose is missing for %d connections", n)
 		}
+		logqueue.Of(friend.Of(r.host).Logger()).Wait()
 		if log := r.log.String(); strings.Contains(log, "SGA") && !r.mayLeak {
 			r.Errorf("the server has misused or leaked memory:\n%s", log)
 		}

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 	"github.com/ringtail-net/ringtail/internal/base/throttle"
 	"github.com/ringtail-net/ringtail/internal/contract/served"
 )
@@ -14,7 +15,7 @@ import (
 // warnings logs each kind of event at most once a minute, because a client can cause most of them
 // at will. It is safe for concurrent use.
 type warnings struct {
-	logger *slog.Logger
+	logger *slog.Logger // the LibOS's logger, whose queue keeps the handler out of the loops
 
 	panics, failures, blocks, accepts, handshakes, waits, requests, stalls, buffers throttle.Counter
 }
@@ -71,13 +72,14 @@ func (w *warnings) closed(client netip.AddrPort, reason served.Reason, err error
 		return
 	}
 	if n := events.Add(time.Now(), 1); n > 0 {
-		w.logger.Warn("server: a limit has closed a connection", "count", n, "client", client, "error", err)
+		w.logger.WarnContext(logqueue.Coalesced(events), "server: a limit has closed a connection",
+			"count", n, "client", client, "error", err)
 	}
 }
 
 func (w *warnings) shortOfMemory(share int) {
 	if w.waits.Add(time.Now(), 1) > 0 {
-		w.logger.Warn("server: clients are waiting for memory; raise MaxBufferedBytes, "+
+		w.logger.WarnContext(logqueue.Coalesced(&w.waits), "server: clients are waiting for memory; raise MaxBufferedBytes, "+
 			"or write long responses inside Conn.Go", "share", share)
 	}
 }

@@ -78,7 +78,8 @@ type Config struct {
 	// Limits.MemoryPerPeer, unless the program has set their sizes with a socket option.
 	ReadBuffer, WriteBuffer int
 
-	// Logger receives messages for operators. If it is nil, nothing is logged.
+	// Logger receives messages for operators. If it is nil, nothing is logged. Its handler may block or
+	// use the host; see the package comment.
 	Logger *slog.Logger `json:"-"`
 
 	// Foreign lets other code call gVisor's stack from its own goroutines: see

@@ -40,6 +40,7 @@ func TestSaturatedHostSuggestsCoresOnlyIfTheyCanHelp(t *testing.T) {
 		test.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		h := newWorld(t, 1).open(test.cfg, Interface{})
 		(*private[func()](&h.own.loop, "usage.saturated"))()
+		h.DriveOps()
 		if got := strings.Contains(log.String(), "--cores auto"); got != test.want {
 			t.Errorf("with %d cores, Forward %v and %d CPUs, the log is %q", test.cfg.Cores, test.cfg.Forward, test.cpus, &log)
 		}

@@ -186,6 +186,7 @@ func TestPartialChecksumsAreReportedOnce(t *testing.T) {
 		}{{pseudo.Fold() + 1, 0}, {pseudo.Fold(), 1}, {pseudo.Fold(), 1}} {
 			w.send(g.packet(from, to, 17, binary.BigEndian.AppendUint16([]byte{0, 7, 0, 7, 0, 8}, step.checksum), 0, false, 0))
 			w.settle()
+			w.h.DriveOps() // writes the log
 			if n := w.drops("rx-bad-checksum"); n != uint64(i+1) || strings.Count(log.String(), "partial checksums") != step.warnings {
 				t.Errorf("packet %d from %v: %d drops, and the log has %q", i, from, n, log.String())
 			}

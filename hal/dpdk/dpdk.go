@@ -80,7 +80,8 @@ type Config struct {
 	EAL []string
 
 	// Log receives what DPDK writes while this port is open, about any port. Nil: only the last
-	// complaints are kept, for the error of Open and for a NIC's hal.Info.Warning.
+	// complaints are kept, for the error of Open and for a NIC's hal.Info.Warning. The handler runs on a
+	// separate goroutine, for which Close waits up to a second.
 	Log *slog.Logger `json:"-"`
 }
 

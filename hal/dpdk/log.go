@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 	"golang.org/x/sys/unix"
 )
 
@@ -25,8 +26,8 @@ type logPipe struct {
 	w     int           // the end that DPDK writes to; 0: not open
 	marks chan struct{} // mark was read
 
-	linesMu sync.Mutex // an event loop takes it, so it is never held while a logger runs
-	lines   []string   // the last complaints
+	linesMu sync.Mutex
+	lines   []string // the last complaints
 
 	loggersMu sync.Mutex
 	loggers   []*slog.Logger
@@ -150,15 +151,18 @@ func (l *logPipe) recent() string {
 	return strings.Join(l.lines, "; ")
 }
 
-// addLogger adds a logger, unless it is nil, and returns a function that removes it.
+// addLogger adds a logger, unless it is nil, and returns a function that removes it. The logger gets a
+// queue, because a turn that closes a failed port calls sync, which waits for the reader of the pipe.
 func (l *logPipe) addLogger(to *slog.Logger) (stop func()) {
 	if to == nil {
 		return func() {}
 	}
+	to, queue := logqueue.Wrap(to)
 	l.loggersMu.Lock()
 	defer l.loggersMu.Unlock()
 	l.loggers = append(l.loggers, to)
 	return func() {
+		defer queue.Flush()
 		l.sync()
 		l.loggersMu.Lock()
 		defer l.loggersMu.Unlock()

@@ -8,13 +8,14 @@ import (
 	"testing"
 )
 
-// An event loop reads the complaints through Info, so it must not wait for Config.Log.
+// An event loop reads the complaints through Info, and waits for the reader of the pipe when it closes a
+// port. So neither may wait for Config.Log.
 func TestBlockedLoggerLeavesComplaintsReadable(t *testing.T) {
 	r, w := io.Pipe()
 	defer r.Close()
 	var l logPipe
 	l.addLogger(slog.New(slog.NewTextHandler(w, nil)))
-	go l.add(4, "keep-alive timeout")
+	l.add(4, "keep-alive timeout")
 	if _, err := r.Read(make([]byte, 1)); err != nil { // the logger now blocks on the rest of its line
 		t.Fatal(err)
 	}

@@ -221,6 +221,11 @@ func (r *record) count(part string) int {
 	return bytes.Count(r.text, []byte(part))
 }
 
+func (r *record) await(t *testing.T, part string) {
+	t.Helper()
+	testenv.WaitUntil(t, "the log has "+part, func() bool { return r.count(part) > 0 })
+}
+
 func (r *record) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(r, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
@@ -230,7 +235,9 @@ func TestCommandsAreNotRunAndKeysNotLogged(t *testing.T) {
 	trace := filepath.Join(t.TempDir(), "trace")
 	server := openEchoServer(t, core.Config{HAL: specOf(t, serverFile)})
 	text := clientFile + "Endpoint = 127.0.0.1:" + portOf(t, server) + "\n[Interface]\nPreUp = touch " + trace + "\nPostUp = touch " + trace
-	mustEcho(t, openHost(t, core.Config{HAL: specOf(t, text), Logger: log.logger()}), "10.9.0.1:7", 1)
+	client := openHost(t, core.Config{HAL: specOf(t, text), Logger: log.logger()})
+	mustEcho(t, client, "10.9.0.1:7", 1)
+	client.Close() // waits for the log
 	if _, err := os.Stat(trace); err == nil {
 		t.Error("a command has run")
 	}
@@ -254,6 +261,7 @@ func TestEndpointIsResolvedAgain(t *testing.T) {
 	d.lookup, d.ticks = lookup, ticks
 	mustStart(t, d)
 	client := openHost(t, core.Config{Device: d, Logger: log.logger()})
+	log.await(t, "no network")
 	if log.count("no network") != 1 {
 		t.Errorf("the log:\n%s", log.text)
 	}

@@ -51,6 +51,7 @@ func TestCausesOfSilenceAreNamed(t *testing.T) {
 	openHost(t, core.Config{HAL: specOf(t, serverFile+"[Interface]\nDNS = 10.9.0.1, 10.9.0.2"), Logger: log.logger()}) // it reaches both
 	_, err := core.Open(core.Config{HAL: specOf(t, serverFile), MTU: 9000, Logger: log.logger()})
 	for _, want := range []string{"DNS servers in AllowedIPs", "servers=[192.0.2.53]", "line 9 would set a preshared key", "as MTU = 9000"} {
+		log.await(t, want)
 		if log.count(want) != 1 || err == nil {
 			t.Errorf("want %q once, and an error: %v\n%s", want, err, log.text)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 	"github.com/ringtail-net/ringtail/internal/base/spin"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -86,6 +87,7 @@ func (e *endpoint) Wait() {
 // all frames have been returned to the device if it is not closed, and the packets
 // of the backlog are dropped.
 func (e *endpoint) Close() {
+	defer logqueue.Of(e.opt.Logger).Flush() // not Wait, because the handler may be waiting for a socket
 	e.mu.Lock()
 	e.stop()
 	started, closed := e.started, e.closed

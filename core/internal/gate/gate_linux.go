@@ -132,7 +132,6 @@ func (g *Gate) Close() {
 		g.worker.Wait()
 		g.Ports.Close()
 		g.kernel.close()
-		g.log.Wait()
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/gateway"
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 	"github.com/ringtail-net/ringtail/internal/base/throttle"
 )
 
@@ -109,7 +110,7 @@ func (p *policy) remember(name string, addrs []netip.Addr) (forgotten int) {
 // warn counts what a fixed limit has dropped, and logs the message if a line is due.
 func (p *policy) warn(dropped *throttle.Counter, n uint64, message string) {
 	if count := dropped.Add(time.Now(), n); count > 0 && p.log != nil {
-		p.log.Warn(message+": no setting raises this limit", "count", count)
+		p.log.WarnContext(logqueue.Coalesced(dropped), message+": no setting raises this limit", "count", count)
 	}
 }
 

@@ -6,16 +6,12 @@ import (
 	"time"
 )
 
-// A Logger repeats a kind of line at most once in an [Interval], and writes its lines on a short-lived goroutine.
-// It is for callers that a slow log must not delay, or that hold a lock which the log's writer may need. It is safe
-// for concurrent use.
+// A Logger repeats a kind of line at most once in an [Interval]. It is safe for concurrent use.
 type Logger struct {
-	log    *slog.Logger
-	writer sync.WaitGroup
+	log *slog.Logger
 
 	mu    sync.Mutex
 	kinds map[kind]*Counter
-	queue []Line // the first one is being written
 }
 
 // A Line is a line of the log. Lines with the same message and remedy are of one kind.
@@ -27,7 +23,7 @@ type Line struct {
 
 type kind struct{ message, remedy string }
 
-// NewLogger returns a Logger that writes to log.
+// NewLogger returns a Logger that writes to log, which must not block (see package logqueue).
 func NewLogger(log *slog.Logger) *Logger { return &Logger{log: log, kinds: map[kind]*Counter{}} }
 
 // Warn adds a line with a remedy, at the current time.
@@ -50,33 +46,9 @@ func (l *Logger) Add(now time.Time, line Line) {
 	if count > 1 {
 		line.Args = append(line.Args, "count", count)
 	}
-	l.queue = append(l.queue, line)
-	if len(l.queue) == 1 {
-		l.writer.Go(func() { l.write(line) })
+	if line.Remedy == "" {
+		l.log.Info(line.Message, line.Args...)
+	} else {
+		l.log.Warn(line.Message, append(line.Args, "remedy", line.Remedy)...)
 	}
-}
-
-// Wait waits until all lines have been written. No goroutine may add a line meanwhile.
-func (l *Logger) Wait() { l.writer.Wait() }
-
-// write writes the first line and all later ones.
-func (l *Logger) write(first Line) {
-	for line, ok := first, true; ok; line, ok = l.next() {
-		if line.Remedy == "" {
-			l.log.Info(line.Message, line.Args...)
-		} else {
-			l.log.Warn(line.Message, append(line.Args, "remedy", line.Remedy)...)
-		}
-	}
-}
-
-// next removes the line that has been written, and returns the next one.
-func (l *Logger) next() (_ Line, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.queue = l.queue[1:]
-	if len(l.queue) == 0 {
-		return Line{}, false
-	}
-	return l.queue[0], true
 }

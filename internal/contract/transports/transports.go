@@ -44,7 +44,7 @@ type Config struct {
 	ReadBuffer, WriteBuffer int        // bytes; zero: the default
 	Cores                   int        // ignored without Transport.HasCores; zero means one
 	NeverSleep              bool
-	Logger                  *slog.Logger // may be nil
+	Logger                  *slog.Logger // never blocks; may be nil
 }
 
 // A Host is an open transport. Its methods are as those of [kernel.Host].

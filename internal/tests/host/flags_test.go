@@ -15,6 +15,8 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 	"github.com/ringtail-net/ringtail/stack"
 )
 
@@ -255,11 +257,14 @@ func TestIgnoredTimeoutIsReportedOnce(t *testing.T) {
 	lib := host.LibOS()
 	qd := orPanic(lib.Socket(api.UDP))
 	orPanic(lib.Submit([]api.Submission{{Op: api.OpTimer, QD: qd, Timeout: time.Hour}, {Op: api.OpPop, QD: qd}}))
+	logQueue := logqueue.Of(friend.Of(host).Logger())
+	logQueue.Wait()
 	if out.Len() > 0 {
 		t.Errorf("a timer causes the warning %q", out.String())
 	}
 	pop := api.Submission{Op: api.OpPop, QD: qd, Timeout: time.Hour}
 	orPanic(lib.Submit([]api.Submission{pop, pop}))
+	logQueue.Wait()
 	if strings.Count(out.String(), "Submission.Timeout") != 1 {
 		t.Errorf("the output is %q, want one warning", out.String())
 	}

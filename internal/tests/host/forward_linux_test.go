@@ -27,7 +27,8 @@ func TestForwardingOnSharedDevices(t *testing.T) {
 			sender, _ := startRouter(t, func(n int) string { return fmt.Sprintf("%s:r%d%s02:00:00:00:00:0%d", driver, n, ownMAC, n) })
 			sender.Run("ping", "-c", "1", "-w", "60", "10.2.0.1")
 
-			_, log := startRouter(t, func(n int) string { return fmt.Sprintf("%s:r%d", driver, n) })
+			_, stop := startRouter(t, func(n int) string { return fmt.Sprintf("%s:r%d", driver, n) })
+			log := stop()
 			if !strings.Contains(log, "are not forwarded") || !strings.Contains(log, "a MAC address of your own") {
 				t.Errorf("with the kernel's MAC address the host must warn and name the remedy, but it logged %q", log)
 			}
@@ -36,8 +37,8 @@ func TestForwardingOnSharedDevices(t *testing.T) {
 }
 
 // startRouter starts a forwarding host between two kernels, 10.1.0.1 and 10.2.0.1, on the devices that spec returns for
-// the interfaces r1 and r2. It returns the first kernel, and what the host has logged while it started.
-func startRouter(t *testing.T, spec func(n int) string) (first *netlab.Namespace, log string) {
+// the interfaces r1 and r2. It returns the first kernel, and a function that closes the host and returns its log.
+func startRouter(t *testing.T, spec func(n int) string) (first *netlab.Namespace, stop func() (log string)) {
 	lab := netlab.New(t)
 	router, ends := lab.Namespace("router"), []*netlab.Namespace{lab.Namespace("a"), lab.Namespace("b")}
 	var logged bytes.Buffer
@@ -60,11 +61,13 @@ func startRouter(t *testing.T, spec func(n int) string) (first *netlab.Namespace
 	if err != nil {
 		t.Fatal(err)
 	}
-	log = logged.String()
 	lib := api.New(host, api.Config{})
 	t.Cleanup(func() { lib.Exit() })
 	if err := host.Ready(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	return ends[0], log
+	return ends[0], func() string {
+		lib.Exit()
+		return logged.String()
+	}
 }

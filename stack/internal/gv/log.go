@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/base/hrtimer"
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 	"github.com/ringtail-net/ringtail/internal/base/throttle"
 	gvisor "gvisor.dev/gvisor/pkg/log"
 )
@@ -29,6 +31,11 @@ type logTarget struct {
 
 // SetLogger sends the log messages of all gVisor stacks in the process to l.
 func SetLogger(l *slog.Logger) {
+	if hrtimer.IsVirtual(time.Now()) {
+		// A stack outside this testing/synctest bubble may log too. A goroutine that it starts would
+		// end the process by waking a goroutine of the bubble.
+		l = logqueue.Passive(l)
+	}
 	gvisorLogger.Store(&logTarget{Logger: l})
 	setGVisorTarget.Do(func() { gvisor.SetTarget(emitter{}) })
 }

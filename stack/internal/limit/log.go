@@ -1,22 +1,18 @@
 package limit
 
 import (
-	"context"
 	"log/slog"
 	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 	"github.com/ringtail-net/ringtail/internal/base/throttle"
 )
 
 // A Log reports the limits that a host has reached: each limit the first time, and then at most once a
 // minute, with a count. The cores add to it through their [Recorder].
-//
-// A limit acts while a core's lock is held, and a log handler that writes to one of the host's sockets
-// needs that lock. A short-lived goroutine therefore writes the lines. A simulation must have no such
-// goroutine, and calls [Log.Flush] instead.
 //
 // A Log is safe for concurrent use. A nil Log does nothing.
 //
@@ -25,27 +21,24 @@ import (
 type Log struct {
 	cfg      LogConfig
 	counters [numKinds]throttle.Counter
-	hasLines atomic.Bool // an element of due has a count
 	willPoll atomic.Bool // a call of LogConfig.Totals has been requested
+	stopped  atomic.Bool
 
-	mu         sync.Mutex // no other lock is taken while mu is held
-	due        [numKinds]line
-	polled     [numKinds]uint64 // the last results of LogConfig.Totals
-	pollTimer  *time.Timer
-	writing    bool // a goroutine writes the due lines
-	stopped    bool
-	goroutines sync.WaitGroup
+	mu        sync.Mutex       // no other lock is taken while mu is held
+	polled    [numKinds]uint64 // the last results of LogConfig.Totals
+	pollTimer *time.Timer
+	polls     sync.WaitGroup // the scheduled and the running calls of poll
 }
 
 // LogConfig configures a Log.
 type LogConfig struct {
-	Logger *slog.Logger
+	Logger *slog.Logger // is called under a core's lock, so it needs a queue (package logqueue)
 	Host   string
 	Now    func() time.Time
 	// Totals returns the counters of the limits whose owners report no events, such as a device. It is
 	// called without a lock, after [Recorder.Poll].
 	Totals func() map[Kind]uint64
-	// Simulated is true if the owner calls Flush. The Log then starts no goroutine and no timer.
+	// Simulated is true if the owner calls RunPoll. The Log then starts no timer.
 	Simulated bool
 }
 
@@ -67,69 +60,33 @@ func NewLog(cfg LogConfig) *Log {
 	return &Log{cfg: cfg}
 }
 
-// add counts events, and queues their line if one is due.
+// add counts events, and logs their line if one is due.
 func (l *Log) add(now time.Time, kind Kind, events line) {
-	events.count = l.counters[kind].Add(now, events.count)
-	if events.count == 0 {
+	counter := &l.counters[kind]
+	count := counter.Add(now, events.count)
+	if count == 0 || l.stopped.Load() {
 		return
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.stopped {
-		return
+	args := []any{"host", l.cfg.Host, "count", count}
+	if events.peer.IsValid() {
+		args = append(args, "peer", events.peer)
 	}
-	events.count += l.due[kind].count // the handler may still be busy with an earlier line
-	l.due[kind] = events
-	l.hasLines.Store(true)
-	if !l.writing && !l.cfg.Simulated {
-		l.writing = true
-		l.goroutines.Go(l.writeLines)
+	if events.port != 0 {
+		args = append(args, "port", events.port)
 	}
-}
-
-// writeLines writes the due lines, until there are none.
-func (l *Log) writeLines() {
-	for {
-		kind, next, ok := l.takeLine()
-		if !ok {
-			return
-		}
-		args := []any{"host", l.cfg.Host, "count", next.count}
-		if next.peer.IsValid() {
-			args = append(args, "peer", next.peer)
-		}
-		if next.port != 0 {
-			args = append(args, "port", next.port)
-		}
-		l.cfg.Logger.Log(context.Background(), kind.level(), messages[kind], args...)
-	}
-}
-
-// takeLine removes a due line. If there is none, the caller must stop writing.
-func (l *Log) takeLine() (kind Kind, next line, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for kind, next := range l.due {
-		if next.count > 0 {
-			l.due[kind] = line{}
-			return Kind(kind), next, true
-		}
-	}
-	l.hasLines.Store(false)
-	l.writing = false
-	return 0, line{}, false
+	l.cfg.Logger.Log(logqueue.Coalesced(counter), kind.level(), messages[kind], args...)
 }
 
 // schedulePoll arranges for a call of poll.
 func (l *Log) schedulePoll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.willPoll.Swap(true) || l.stopped || l.cfg.Simulated {
+	if l.willPoll.Swap(true) || l.stopped.Load() || l.cfg.Simulated {
 		return
 	}
-	l.goroutines.Add(1)
+	l.polls.Add(1)
 	l.pollTimer = time.AfterFunc(pollDelay, func() {
-		defer l.goroutines.Done()
+		defer l.polls.Done()
 		l.poll()
 	})
 }
@@ -148,38 +105,26 @@ func (l *Log) poll() {
 	}
 }
 
-// Flush writes the due lines of a simulated host. The caller must hold no lock of the host.
-func (l *Log) Flush() {
-	if l == nil || !l.cfg.Simulated {
-		return
-	}
-	if l.willPoll.Load() {
+// RunPoll reads the counters of a simulated host, if [Recorder.Poll] has requested that. The caller must
+// hold no lock of the host.
+func (l *Log) RunPoll() {
+	if l != nil && l.cfg.Simulated && l.willPoll.Load() {
 		l.poll()
-	}
-	if l.hasLines.Load() {
-		l.writeLines()
 	}
 }
 
-// Stop makes the Log ignore further events. The lines that are already due are still written.
+// Stop makes the Log ignore further events, and waits for a running call of LogConfig.Totals.
 func (l *Log) Stop() {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.stopped = true
+	l.stopped.Store(true)
 	if l.pollTimer != nil && l.pollTimer.Stop() {
-		l.goroutines.Done()
+		l.polls.Done()
 	}
-}
-
-// Wait waits until the due lines have been written. Call Stop first.
-func (l *Log) Wait() {
-	if l != nil {
-		l.goroutines.Wait()
-		l.Flush()
-	}
+	l.mu.Unlock()
+	l.polls.Wait()
 }
 
 // A Recorder adds the events of one core to a Log. Its methods may be called with any lock held, never

@@ -52,7 +52,6 @@ func TestPoll(t *testing.T) {
 		}
 		r.Poll()
 		log.Stop()
-		log.Wait()
 		if polls != 2 || strings.Count(output.String(), "count=7") != 2 {
 			t.Errorf("after %d polls the log is:\n%s", polls, &output)
 		}

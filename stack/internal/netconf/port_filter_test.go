@@ -102,6 +102,7 @@ func TestPortFilterWarnsOfListeners(t *testing.T) {
 	} {
 		log.Reset()
 		listen(t, h, c.network, c.at)
+		h.DriveOps()
 		if !strings.Contains(log.String(), c.want) || c.want == "" && log.Len() > 0 {
 			t.Errorf("%+v: the log has %q", c, log)
 		}

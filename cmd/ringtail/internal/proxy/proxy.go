@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/gateway"
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 	"github.com/ringtail-net/ringtail/internal/base/throttle"
 )
 
@@ -115,7 +116,8 @@ func (p *Proxy) openRoute(kind string, r Route, from, to Network) error {
 // warnNoPlace logs the error of a target that got no place, at most once a minute.
 func (p *Proxy) warnNoPlace(err error) {
 	if count := p.noPlace.Add(time.Now(), 1); count > 0 {
-		p.cfg.Logger.Warn("connections or datagrams were held back at the proxy's limit: raise --max-flows (RINGTAIL_MAX_FLOWS)",
+		p.cfg.Logger.WarnContext(logqueue.Coalesced(&p.noPlace),
+			"connections or datagrams were held back at the proxy's limit: raise --max-flows (RINGTAIL_MAX_FLOWS)",
 			"count", count, "err", err)
 	}
 }

@@ -1,6 +1,10 @@
 package udpstats
 
-import "time"
+import (
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
+)
 
 // The kernel does not report a full buffer, so a Socket asks for its drops now and then while it is read,
 // whenever the counts are read, and when it is removed.
@@ -28,8 +32,7 @@ func (s *Socket) checkDrops() uint64 {
 		return dropped
 	}
 	if count := t.overflows.Add(time.Now(), dropped-before); count > 0 {
-		// The caller may hold a lock that a handler needs to write to a socket.
-		go t.Log.Warn(overflowWarning, "count", count, "port", s.entry.Local.Port())
+		t.Log.WarnContext(logqueue.Coalesced(&t.overflows), overflowWarning, "count", count, "port", s.entry.Local.Port())
 	}
 	return dropped
 }

@@ -21,6 +21,7 @@ import (
 // A Table holds the sockets of one host. The zero value is empty. It is safe for concurrent use.
 type Table struct {
 	// Log receives the warnings about full buffers, unless it is nil. Set it before the first Add.
+	// It is called under locks, so it needs a queue (package logqueue).
 	Log       *slog.Logger
 	overflows throttle.Counter
 
