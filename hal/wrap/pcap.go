@@ -8,9 +8,11 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/wrap/pcapng"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 )
 
-// PcapOptions configure the capture of a device. The zero value captures everything.
+// PcapOptions configure the capture of a device. The zero value captures everything. A host calls
+// the functions under the lock of a core, so they must not block or call the host.
 type PcapOptions struct {
 	// Name is the name of the interface in the capture. Empty: the device's driver and name.
 	Name string
@@ -35,6 +37,9 @@ const defaultSnapLen = 256 << 10
 
 // A Capture is a device whose packets are recorded: see [Pcap].
 type Capture struct {
+	//lint:ignore U1000 other packages use it through friend.Of
+	captureLink
+
 	*observed
 	w       *pcapng.Writer
 	id      int // of the interface
@@ -47,6 +52,14 @@ type Capture struct {
 	captured, lost atomic.Uint64
 }
 
+type (
+	captureLink = friend.Link[captureView]
+	captureView struct{ Owner *Capture }
+)
+
+// Writer returns the writer that was passed to Pcap.
+func (v captureView) Writer() *pcapng.Writer { return v.Owner.w }
+
 // Pcap records the packets that pass between dev and the caller. The result owns dev. w still
 // belongs to the caller, who may use the same one for several devices, and closes the underlying
 // stream after them.
@@ -58,8 +71,8 @@ type Capture struct {
 //
 // The capture is written after every received burst and at every Flush, so that it can be watched
 // live. If the writer fails, the capture ends and the traffic continues: o.Failed is called, and
-// later packets are counted by Lost. If the writer blocks, it blocks the traffic. The writer of
-// [OpenPcap] does not wait for a reader.
+// later packets are counted by Lost. If the writer blocks, it blocks the traffic, and a host logs a
+// warning. The writer of [OpenPcap] does not wait for a reader.
 func Pcap(dev hal.Device, w *pcapng.Writer, o PcapOptions) *Capture {
 	if o.Name == "" {
 		i := dev.Info()

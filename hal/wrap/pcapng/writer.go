@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"time"
 )
 
 // flushAt is how many bytes a Writer buffers before it writes them.
@@ -13,11 +14,15 @@ const flushAt = 64 << 10
 // A Writer writes a capture. Several goroutines may call its methods. After the first error of the
 // underlying stream it writes nothing more, and every call returns that error.
 type Writer struct {
+	//lint:ignore U1000 other packages use it through friend.Of
+	writerLink
+
 	mu         sync.Mutex // guards the following
 	w          io.Writer
 	buf        []byte // whole blocks only
 	interfaces int
 	err        error
+	blocked    *time.Timer // runs during each write to w; nil before WarnIfBlocked
 }
 
 // NewWriter starts a capture, which contains the name of the program. Nothing is written before the
@@ -122,7 +127,7 @@ func (w *Writer) Err() error {
 
 func (w *Writer) flush() {
 	if w.err == nil && len(w.buf) > 0 {
-		_, w.err = w.w.Write(w.buf)
+		w.err = w.writeStream(w.buf)
 	}
 	w.buf = w.buf[:0]
 }
