@@ -13,6 +13,9 @@ import (
 const (
 	// minPause is how overdue a timer must be, in nanoseconds, to indicate a pause of the process.
 	minPause = int64(20 * time.Millisecond)
+	// minLongPause is the same for a pause that TCP allows for. A busy CPU causes shorter pauses
+	// all the time, which must not keep TCP from measuring its RTT or from timing out.
+	minLongPause = int64(time.Second)
 
 	// These limits keep a flood from stopping the timers.
 	maxCatchUpFrames = 1 << 15                       // the size of the largest ring
@@ -26,6 +29,14 @@ type pauseRecovery struct {
 }
 
 func (p *pauseRecovery) postponesTimers() bool { return p.postponedUntil != 0 }
+
+// noticeLongPause reports a long pause to TCP, before TCP processes the ACKs and the timers that
+// have waited.
+func (e *engine) noticeLongPause(now int64) {
+	if now-e.clock.Next() >= minLongPause && e.loop.Patient() {
+		e.flows.EndPause(now)
+	}
+}
 
 // catchUp empties the devices and the inbox after a pause, and reports whether the timers may run.
 // A device can hold more datagrams than a socket's buffer, so emptying it at once would drop

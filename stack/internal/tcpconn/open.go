@@ -261,6 +261,10 @@ func (o *HalfOpen) challenge(answer Flags, now int64) {
 // Deadline returns when Tick has to be called. Receive may advance the deadline.
 func (o *HalfOpen) Deadline() int64 { return min(o.retryAt, o.giveUpAt) }
 
+// AllowFor postpones the user timeout, so that a dial repeats its SYN after a pause. Call it before
+// Tick.
+func (o *HalfOpen) AllowFor(p Pause) { o.giveUpAt = max(o.giveUpAt, p.graceUntil) }
+
 // Tick schedules a retransmission of the SYN or SYN-ACK if the timer has expired. It returns false
 // if the handshake has timed out.
 func (o *HalfOpen) Tick(now int64) (alive bool) {

@@ -66,7 +66,8 @@ func (c *Conn) receiveAck(seg *Segment, seq, ack, now int64) {
 	}
 	probably, surely := c.acksLastTransmission(seg, &d.newest, now)
 	// Without SACK, the data after a gap is acknowledged late, which would inflate the RTT sample.
-	if surely && (c.sack || !fillsGap || d.newest.resent) {
+	isLate := fillsGap && !c.sack && !d.newest.resent
+	if surely && !isLate && !c.shared.Pause.endedAfter(d.newest.sentAt) {
 		a.RTT = time.Duration(max(now-d.newest.sentAt, 1))
 		s.rtt.add(&s.path, a.RTT, now)
 	} else if a.Advanced && s.recovery.state == timedOut {

@@ -122,7 +122,7 @@ func (c *Conn) findLosses(a *congestion.Ack) {
 		}
 	}
 	if a.Lost > 0 {
-		s.suspectBlackHole(a.Now)
+		c.suspectBlackHole(a.Now)
 	}
 	s.countInFlight()
 	if a.Lost > 0 && r.state == open {
@@ -312,7 +312,7 @@ func (c *Conn) timeOut(now int64) {
 	b.splitGSO(s.path.MSS)
 	b.forgetSACKs()
 	b.markAllLost(0)
-	s.suspectBlackHole(now)
+	c.suspectBlackHole(now)
 	s.path.InFlight = 0
 	r.duplicates = 0
 	r.duplicateBytes = 0
