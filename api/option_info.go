@@ -40,6 +40,10 @@ type TCPInfo struct {
 	// Every written byte is in exactly one of these counts: queued and not yet sent, in flight, or
 	// cumulatively acknowledged. A reset or a timeout clears the first two counts.
 	BytesUnsent, BytesUnacked, BytesAcked int64
+	// BytesSACKed is the part of BytesUnacked that the peer has selectively acknowledged
+	// (RFC 2018). Package kernel estimates it from a number of segments, and gVisor's TCP does not
+	// report it.
+	BytesSACKed int64
 	// BytesReceived counts the bytes that have arrived in order, whether or not the program has
 	// read them.
 	BytesReceived int64

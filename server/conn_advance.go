@@ -49,7 +49,7 @@ func (s *sender) endPush(n int) {
 // updateAcked reports whether the client has acknowledged any byte since the last call.
 func (s *sender) updateAcked(info api.TCPInfo) bool {
 	before := s.acked
-	s.acked = uint32(info.BytesAcked)
+	s.acked = deliveredBytes(info)
 	s.mayHaveUnacked = s.isPushing || info.BytesUnsent+info.BytesUnacked > 0
 	return s.acked != before
 }

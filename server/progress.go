@@ -48,6 +48,10 @@ func (p *progress) check(moved uint32) {
 
 func (p *progress) isStalled() bool { return p.sweeps > stallSweeps }
 
+// deliveredBytes counts the bytes that have reached the client, and may wrap around. It includes
+// SACKs, because on a slow link the cumulative ACK stands still for many seconds after a loss.
+func deliveredBytes(info api.TCPInfo) uint32 { return uint32(info.BytesAcked + info.BytesSACKed) }
+
 // awaitsBytes reports whether the server waits for the rest of a request or of a handshake.
 func (c *Conn) awaitsBytes() bool {
 	if c.phase == handshaking && c.job != nil {
@@ -67,7 +71,7 @@ func (c *Conn) checkStall() {
 		c.closeIfDelivered()
 		return
 	case c.tx.isPushing:
-		c.tx.progress.check(uint32(c.tcpInfo().BytesAcked))
+		c.tx.progress.check(deliveredBytes(c.tcpInfo()))
 	case !c.rx.isPopping && c.tcpInfo().State == "CLOSED": // no completion would report that
 		c.closeNow(served.Network, errGone)
 		return

@@ -39,6 +39,22 @@ func TestSteadyDownloadIsNotIdle(t *testing.T) {
 	})
 }
 
+// The download overflows the link's queue, and only SACKs arrive until the retransmission has
+// passed that queue. The client must not ask by ARP meanwhile, because the reply would wait too.
+func TestLongRecoveryIsNotIdle(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := start(t, &server.Server{IdleTimeout: 10 * time.Second}, ringtail.Config{Faults: "delay=20ms,rate=64kbit", Seed: 1}, 0)
+		if err := r.client.SetFaults("delay=1ms"); err != nil {
+			t.Fatal(err)
+		}
+		c := r.dial("")
+		for range 2 {
+			io.WriteString(c, "big 600000\n")
+			r.expect(c, string(pattern(600_000)))
+		}
+	})
+}
+
 func TestIdleTimeoutSendsCloseNotify(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS12)
