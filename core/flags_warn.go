@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net/netip"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -24,33 +25,34 @@ type definedFlags struct {
 	halVariable string // the variable for the device that FromEnv has read, or empty
 }
 
-// warn writes a warning for the operator: to log or, if that is nil, as a line to the output of the
-// flags. Without either it does nothing.
-func (f definedFlags) warn(log *slog.Logger, text string) {
+// chooseLogger returns the logger that the rules of Config.Logger select, or nil.
+func (c *Config) chooseLogger() *slog.Logger {
 	switch {
-	case log != nil:
-		log.Warn(text)
-	case f.output != nil:
-		fmt.Fprintf(f.output(), "ringtail: %s\n", text) // a warning that cannot be written is no reason to fail
+	case c.Logger != nil:
+		return c.Logger
+	case c.Verbose:
+		return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	case c.flags.output != nil:
+		return slog.New(warnings{slog.DiscardHandler, c.flags.output})
 	}
+	return nil
 }
 
-// hostLogger returns log or, if that is nil, a logger that writes the warnings of a running host as
-// warn does.
-func (f definedFlags) hostLogger(log *slog.Logger) *slog.Logger {
-	if log != nil || f.output == nil {
-		return log
+// warn logs a warning for the operator. Open must have set c.Logger to the host's logger.
+func (c *Config) warn(text string) {
+	if c.Logger != nil {
+		c.Logger.Warn(text)
 	}
-	return slog.New(warnings{slog.DiscardHandler, f})
 }
 
 // Logger returns the logger that receives the host's warnings, or nil. That logger never blocks.
 func (v hostView) Logger() *slog.Logger { return v.Owner.log }
 
-// warnings is a slog.Handler for warn. It supports neither With nor groups, which a host does not use.
+// warnings is a slog.Handler that prints each warning as a line. It supports neither With nor groups,
+// which the warnings of a host do not use.
 type warnings struct {
 	slog.Handler
-	flags definedFlags
+	output func() io.Writer
 }
 
 // Enabled includes errors, because no call reports some of them, such as the panic of a handler.
@@ -70,13 +72,14 @@ func (w warnings) Handle(_ context.Context, r slog.Record) error {
 		}
 		return true
 	})
-	w.flags.warn(nil, text)
-	return nil
+	_, err := fmt.Fprintf(w.output(), "ringtail: %s\n", text)
+	return err
 }
 
 // warnWithoutDevice reports that the operator has chosen no device. Otherwise such a service looks
 // like any other, and no other host can reach it.
-func (f definedFlags) warnWithoutDevice(log *slog.Logger) {
+func (c *Config) warnWithoutDevice() {
+	f := c.flags
 	if f.output == nil {
 		return
 	}
@@ -87,7 +90,7 @@ func (f definedFlags) warnWithoutDevice(log *slog.Logger) {
 	case f.halVariable != "":
 		names += " or " + f.halVariable
 	}
-	f.warn(log, fmt.Sprintf("the host has no device, so no other host can reach it: choose one by %s, as in %s", names, example))
+	c.warn(fmt.Sprintf("the host has no device, so no other host can reach it: choose one by %s, as in %s", names, example))
 }
 
 // warnOwnGateway reports a gateway that is an address of the host itself. Packets to other networks are
@@ -95,7 +98,7 @@ func (f definedFlags) warnWithoutDevice(log *slog.Logger) {
 func (c *Config) warnOwnGateway() {
 	for _, g := range c.Gateways {
 		if slices.ContainsFunc(c.Addrs, func(p netip.Prefix) bool { return p.Addr().Unmap() == g.Unmap() }) {
-			c.flags.warn(c.logger(), fmt.Sprintf("the gateway %v is an address of this host, so packets to other networks are lost: "+
+			c.warn(fmt.Sprintf("the gateway %v is an address of this host, so packets to other networks are lost: "+
 				"name the router", g))
 		}
 	}
@@ -116,14 +119,14 @@ func (c *Config) warnOfIgnoredSleep(dev hal.Device) {
 	if isLooker {
 		reason = "has no descriptor to sleep on: use adapt or never"
 	}
-	c.flags.warn(c.logger(), fmt.Sprintf("--%ssleep has no effect, because this %s device %s", c.flags.prefix, dev.Info().Driver, reason))
+	c.warn(fmt.Sprintf("--%ssleep has no effect, because this %s device %s", c.flags.prefix, dev.Info().Driver, reason))
 }
 
 // warnOfInput reports what FromEnv and the flags have skipped, and the settings that are probably mistakes.
 func (c *Config) warnOfInput() {
 	for _, warning := range []string{c.unusedVariables, c.hostsSkipped, c.pcapWarning(), c.searchWarning()} {
 		if warning != "" {
-			c.flags.warn(c.logger(), warning)
+			c.warn(warning)
 		}
 	}
 }
@@ -151,7 +154,7 @@ func (c *Config) searchWarning() string {
 // warnOfKernelList reports --kernel on a host that has no sockets of the kernel.
 func (c *Config) warnOfKernelList() {
 	if list := c.onKernel.String(); list != "" && !c.KernelAddrs {
-		c.flags.warn(c.logger(), fmt.Sprintf("--%skernel (%s) has no effect without --%[1]saddr kernel, so the host serves %[3]s too: "+
+		c.warn(fmt.Sprintf("--%skernel (%s) has no effect without --%[1]saddr kernel, so the host serves %[3]s too: "+
 			"open those sockets with package net", c.flags.prefix, EnvName(c.flags.prefix+"kernel"), list))
 	}
 }
