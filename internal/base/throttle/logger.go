@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/logqueue"
 )
 
 // A Logger repeats a kind of line at most once in an [Interval]. It is safe for concurrent use.
@@ -43,12 +45,11 @@ func (l *Logger) Add(now time.Time, line Line) {
 	if count == 0 {
 		return
 	}
-	if count > 1 {
-		line.Args = append(line.Args, "count", count)
+	level := slog.LevelInfo
+	args := append(line.Args, "count", count)
+	if line.Remedy != "" {
+		level = slog.LevelWarn
+		args = append(args, "remedy", line.Remedy)
 	}
-	if line.Remedy == "" {
-		l.log.Info(line.Message, line.Args...)
-	} else {
-		l.log.Warn(line.Message, append(line.Args, "remedy", line.Remedy)...)
-	}
+	l.log.Log(logqueue.Coalesced(l.kinds[k]), level, line.Message, args...)
 }

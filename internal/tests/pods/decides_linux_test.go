@@ -91,7 +91,10 @@ func (s setUp) run(r *rig) {
 		s.then(r)
 	}
 	r.checkCounters()
-	if n := strings.Count(r.log(), "kernel tracks connections"); r.kernelServes && n != 1 {
-		r.t.Errorf("the log reports the tracking %d times", n)
-	}
+	r.retry(func() error {
+		if n := strings.Count(r.log(), "kernel tracks connections"); r.kernelServes && n != 1 {
+			return fmt.Errorf("the log reports the tracking %d times", n)
+		}
+		return nil
+	})
 }
