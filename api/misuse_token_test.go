@@ -28,7 +28,7 @@ var misuseOfClose = []misuse{
 			return qd, err
 		}},
 	{call: "close", name: "result of a pending pop", op: "pop", demikernel: syscall.EBADF, linux: errWaits, page: "close(2)", ours: syscall.ECANCELED, late: true,
-		why: "the descriptor was valid when the pop began; on Linux the call waits forever",
+		why: "the descriptor was valid when the pop began; on Linux the call waits for ever",
 		run: func(w *testbed) (api.QD, error) {
 			qd, _ := w.connected()
 			pop := must1(w.lib.Pop(qd))
@@ -151,7 +151,7 @@ var misuseOfTokens = []misuse{
 			return 0, err
 		}},
 	{call: "wait", name: "empty list of tokens", demikernel: errWaits, linux: errWaits, page: "poll(2)", ours: syscall.EINVAL,
-		why: "it would wait forever; on Linux and in Demikernel the timeout ends it",
+		why: "it would wait for ever; on Linux and in Demikernel the timeout ends it",
 		run: func(w *testbed) (api.QD, error) {
 			_, _, err := w.lib.WaitAny(ctx, nil)
 			return 0, err
