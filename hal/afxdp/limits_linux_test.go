@@ -157,6 +157,7 @@ func TestNoAllocation(t *testing.T) {
 	far := c.far.PacketSocket(t, "eth0")
 	fs, p := make([]hal.Frame, 32), broadcast(1514)
 	if got := testing.AllocsPerRun(200, func() {
+		dev.Info() // a turn calls it too
 		for range 4 {
 			n, err := tx.Alloc(fs, len(p))
 			if n != 1 || err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/rawcall"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/base/bigtcp"
 )
@@ -129,7 +130,7 @@ func (c *packetSocket) read() (more bool, err error) {
 		c.startPart()
 		return true, nil
 	}
-	size, err := unix.Read(c.fd, c.buf)
+	size, err := rawcall.Read(c.fd, c.buf)
 	switch err {
 	case nil:
 		c.startPacket(size)
@@ -193,9 +194,9 @@ func (c *packetSocket) updateBacklog() {
 	binary.NativeEndian.PutUint64(count[:], 1)
 	// Neither call can fail, because the counter alternates between 0 and 1.
 	if c.hasBacklog {
-		_, _ = unix.Write(c.backlog, count[:])
+		_, _ = rawcall.Write(c.backlog, count[:])
 	} else {
-		_, _ = unix.Read(c.backlog, count[:])
+		_, _ = rawcall.Read(c.backlog, count[:])
 	}
 }
 
@@ -213,7 +214,7 @@ const (
 // drops adds the lost copies to the reasons of hal.Stats. It may run beside rx, but not beside
 // close.
 func (c *packetSocket) drops(into map[string]uint64) {
-	if s, err := unix.GetsockoptTpacketStats(c.fd, unix.SOL_PACKET, unix.PACKET_STATISTICS); err == nil {
+	if s, err := rawcall.PacketStats(c.fd); err == nil {
 		c.full.Add(uint64(s.Drops)) // since the last call
 	}
 	into[copyFull] += c.full.Load()

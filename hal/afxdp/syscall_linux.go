@@ -119,7 +119,7 @@ func zeroCopy(fd int) (bool, error) {
 
 func getsockopt(fd, option int, value unsafe.Pointer, size uintptr) error {
 	n := uint32(size)
-	_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_XDP, uintptr(option),
+	_, _, errno := unix.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_XDP, uintptr(option),
 		uintptr(value), uintptr(unsafe.Pointer(&n)), 0)
 	if errno != 0 {
 		return errno

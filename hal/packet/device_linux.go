@@ -136,9 +136,10 @@ func (d *device) Stats() hal.Stats {
 		rx, tx = append(rx, q.rx.counters()), append(tx, &q.tx.Counters)
 	}
 	d.mu.Lock()
-	defer d.mu.Unlock()
 	d.countKernelDrops()
-	return sumStats(rx, tx, d.kernelDrops+d.longDrops.Load())
+	drops := d.kernelDrops
+	d.mu.Unlock() // a turn needs the lock for Info, and sumStats allocates
+	return sumStats(rx, tx, drops+d.longDrops.Load())
 }
 
 // countKernelDrops adds the packets that the kernel has dropped since the last call. The caller holds

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
+	"github.com/ringtail-net/ringtail/hal/internal/rawcall"
 )
 
 // interfaceState is the state of the interface that the queues share.
@@ -114,8 +115,7 @@ func (q *rxBase) takeDrops() uint32 {
 // takeStatistics returns how many packets the kernel has stored for a socket since the last call, and how many
 // it has dropped. Both are 0 if the socket is closed.
 func takeStatistics(fd int) (stored, dropped uint32) {
-	// The statistics of TPACKET_V3 are longer, and begin with the same fields.
-	s, err := unix.GetsockoptTpacketStats(fd, unix.SOL_PACKET, unix.PACKET_STATISTICS)
+	s, err := rawcall.PacketStats(fd)
 	if err != nil {
 		return 0, 0
 	}

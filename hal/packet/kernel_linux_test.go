@@ -255,6 +255,7 @@ func TestNoAllocation(t *testing.T) {
 		fs := make([]hal.Frame, 64)
 		packet := netiftest.Packet(dev.Info().MAC, 60)
 		if got := testing.AllocsPerRun(100, func() {
+			dev.Info() // a turn calls it too
 			for i := range 8 {
 				n, err := tx.Alloc(fs[i:], len(packet))
 				if n != 1 || err != nil {

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/rawcall"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
@@ -25,8 +26,8 @@ func (d *device) HasBacklog() (found bool) {
 	defer d.mu.Unlock()
 	for _, q := range d.queues {
 		if !d.closed && !q.rx.takeDrained() {
-			n, err := unix.Poll([]unix.PollFd{{Fd: int32(q.rxFD), Events: unix.POLLIN}}, 0)
-			found = found || n > 0 || err == unix.EINTR
+			ready, err := rawcall.Poll(q.rxFD, unix.POLLIN)
+			found = found || ready || err == unix.EINTR
 		}
 	}
 	return found

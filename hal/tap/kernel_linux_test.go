@@ -140,6 +140,7 @@ func TestNoAllocation(t *testing.T) {
 		packet := netiftest.Packet(hal.Broadcast, 60)
 		received := 0
 		if got := testing.AllocsPerRun(100, func() {
+			dev.Info() // a turn calls it too
 			n, err := tx.Alloc(fs, len(packet))
 			if n != 1 || err != nil {
 				t.Fatal(n, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
+	"github.com/ringtail-net/ringtail/hal/internal/rawcall"
 )
 
 // txQueue writes one packet a system call: from the buffer that Alloc lent, with the
@@ -57,10 +58,10 @@ func (q *txQueue) send(fd int, f *hal.Frame) (devqueue.Drop, error) {
 	var err error
 	if pieces := q.Pieces(f); pieces != nil {
 		q.vectors = devqueue.AppendIovecs(q.vectors[:0], pieces)
-		_, err = uninterrupted(writev, fd, q.vectors)
+		_, err = uninterrupted(rawcall.Writev, fd, q.vectors)
 		clear(q.vectors)
 	} else {
-		_, err = uninterrupted(write, fd, q.Bytes(f))
+		_, err = uninterrupted(rawcall.Write, fd, q.Bytes(f))
 	}
 	switch err {
 	case unix.EIO:

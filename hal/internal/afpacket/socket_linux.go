@@ -8,6 +8,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/rawcall"
 )
 
 // Open opens a packet socket with virtio-net headers. The socket is non-blocking, and is not bound yet.
@@ -82,15 +83,15 @@ func bindingOf(fd int) (b binding) {
 
 // chargedBytes returns how much of the kernel's memory holds packets that a socket has sent.
 func chargedBytes(fd int) int {
-	bytes, _ := unix.IoctlGetInt(fd, unix.SIOCOUTQ) // it fails only for a closed socket
-	return bytes
+	var bytes int32
+	_ = rawcall.Ioctl(fd, unix.SIOCOUTQ, &bytes) // it fails only for a closed socket
+	return int(bytes)
 }
 
 // isWritable reports whether at least half of a socket's send buffer is free.
 func isWritable(fd int) bool {
-	fds := [1]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}
-	n, _ := unix.Poll(fds[:], 0)
-	return n > 0
+	ready, _ := rawcall.Poll(fd, unix.POLLOUT)
+	return ready
 }
 
 // Offloads returns the offloads of packet sockets. The kernel provides them on every interface, in software if the

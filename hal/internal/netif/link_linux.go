@@ -7,25 +7,23 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/rawcall"
 )
 
 // LinkState returns the flags of an interface (IFF_UP, IFF_RUNNING) and its MTU. It identifies the
 // interface by its number, because names change. fd is any socket in the interface's namespace. A
 // host calls this ten times a second: it takes a few microseconds, and netlink takes a hundred.
 func LinkState(fd, index int) (flags uint32, mtu int, err error) {
-	r, err := unix.NewIfreq("")
-	if err != nil {
-		return 0, 0, err
-	}
+	r := new(unix.Ifreq)
 	r.SetUint32(uint32(index))
-	if err := unix.IoctlIfreq(fd, unix.SIOCGIFNAME, r); err != nil {
+	if err := rawcall.Ioctl(fd, unix.SIOCGIFNAME, r); err != nil {
 		return 0, 0, err
 	}
-	if err := unix.IoctlIfreq(fd, unix.SIOCGIFFLAGS, r); err != nil {
+	if err := rawcall.Ioctl(fd, unix.SIOCGIFFLAGS, r); err != nil {
 		return 0, 0, err
 	}
 	flags = uint32(r.Uint16())
-	if err := unix.IoctlIfreq(fd, unix.SIOCGIFMTU, r); err != nil {
+	if err := rawcall.Ioctl(fd, unix.SIOCGIFMTU, r); err != nil {
 		return 0, 0, err
 	}
 	return flags, int(r.Uint32()), nil

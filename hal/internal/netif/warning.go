@@ -1,15 +1,18 @@
 package netif
 
-import (
-	"fmt"
-	"slices"
-	"strings"
-)
+import "fmt"
 
-// JoinWarnings returns the warnings that are not empty as one line, for hal.Info.Warning.
+// JoinWarnings returns the warnings that are not empty as one line, for hal.Info.Warning. A turn
+// calls Info, so JoinWarnings allocates only if there are several warnings.
 func JoinWarnings(warnings ...string) string {
-	isEmpty := func(warning string) bool { return warning == "" }
-	return strings.Join(slices.DeleteFunc(slices.Clone(warnings), isEmpty), "; also, ")
+	joined := ""
+	for _, warning := range warnings {
+		if joined != "" && warning != "" {
+			joined += "; also, "
+		}
+		joined += warning
+	}
+	return joined
 }
 
 // GrownMTUWarning returns a warning if the current MTU of an interface exceeds the initial MTU, and
