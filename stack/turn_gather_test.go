@@ -206,6 +206,43 @@ func TestRequestsAreServedInOrder(t *testing.T) {
 	}
 }
 
+// A read that finds its request already there does not overtake the reads that wait for a round.
+// The rest of that request does not wait again.
+func TestLateReadWaitsForItsRound(t *testing.T) {
+	c := new(scriptedClients)
+	h := c.open(t, 1)
+	conns := h.acceptClients(3 * loop.RoundReads)
+	defer runtime.KeepAlive(conns)
+	var late *socket
+	for s := range h.own.sockets.open.All() {
+		switch {
+		case s.flow == nil:
+		case late == nil:
+			late = s
+		default:
+			readByte(h.Host, s)
+		}
+	}
+	c.ring, c.idle = c.idle, nil
+	first := &callersRead{memory: make([]byte, 10)}
+	c.onYield = func() {
+		c.onYield = func() {}
+		if n, waits := late.Read(first.memory, first); n > 0 || !waits || first.n > 0 {
+			t.Fatal("the read has overtaken the others")
+		}
+	}
+	c.loop.RunRounds()
+	if first.n != len(first.memory) {
+		t.Fatalf("the read has got %d bytes in its round", first.n)
+	}
+
+	c.loop.Request(loop.DeferredReads)
+	rest := &callersRead{memory: make([]byte, 64)}
+	if n, _ := late.Read(rest.memory, rest); first.n+n != 64 {
+		t.Errorf("the next read has got %d bytes at once", n)
+	}
+}
+
 // Two goroutines that keep waking each other over a connection of the host to itself use up the
 // poller's quota, so that the poller gets the CPU and receives.
 func TestOwnTrafficLetsTheDeviceIn(t *testing.T) {
