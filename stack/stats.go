@@ -22,6 +22,9 @@ type Stats struct {
 	// Busy is the time that the host has spent in its event loop, which runs on one CPU at a time for
 	// each core. It is estimated from samples, and is zero in a simulation and with Config.Foreign.
 	Busy time.Duration `json:"busy_ns"`
+	// Stalls counts how often a core found frames waiting after it could not receive for a second,
+	// because the program kept all CPUs busy or the process was paused.
+	Stalls uint64 `json:"stalls"`
 	// Waiting counts ops that the host has started and not completed, except writes
 	// that only wait for their acknowledgement. Posted counts ops that it has not started.
 	Waiting int `json:"waiting"`
@@ -210,6 +213,7 @@ func (e *engine) counters() Stats {
 	e.loop.Do(func() {
 		s.Settle = e.processor.Name()
 		s.Turns = e.turns
+		s.Stalls = e.stalls
 		s.Busy = e.loop.Busy()
 		flows := e.flows.Stats()
 		s.Sockets = e.sockets.open.Len() - e.sockets.copies
@@ -273,6 +277,7 @@ type CoreStats struct {
 func (s *Stats) addCore(c Stats) {
 	s.Turns += c.Turns
 	s.Busy += c.Busy
+	s.Stalls += c.Stalls
 	s.Sockets += c.Sockets
 	s.Waiting += c.Waiting
 	s.Posted += c.Posted

@@ -131,7 +131,7 @@ func BenchmarkHeuristics(b *testing.B) {
 		{"order", "overtaking-requests", overtakingRequests},
 		{"short-connections", "segments/connection", segmentsPerShortConnection},
 		{"fan-out", "doorbells/60-writes", doorbellsPerFanOut},
-		{"computing-goroutine", "rounds/3200-requests", roundsBesideAComputation},
+		{"computing-goroutine", "time-slices/3200-requests", timeSlicesOfAJob},
 		{"global-run-queue", "goroutines/round", globalRunsPerRound},
 		{"watchdog", "time-slices/request", timeSlicesBeforeAReceive},
 		{"flood", "datagrams/read", datagramsPerRead},
@@ -211,13 +211,20 @@ func doorbellsPerFanOut(b *testing.B) float64 {
 	return h.dev.load(&h.dev.doorbells)
 }
 
-func roundsBesideAComputation(b *testing.B) float64 {
+// timeSlicesOfAJob returns how many rounds of a burst a computing goroutine interrupts.
+func timeSlicesOfAJob(b *testing.B) float64 {
 	h := newEchoServer(b, 3200)
 	defer h.Close()
-	defer repeat(1, func() {})()
-	before := h.rounds()
+	var interrupted, last int64
+	stop := repeat(1, func() {
+		if round := h.rounds(); round != last {
+			last = round
+			interrupted++
+		}
+	})
 	h.burst()
-	return float64(h.rounds() - before)
+	stop()
+	return float64(interrupted)
 }
 
 func globalRunsPerRound(b *testing.B) float64 {

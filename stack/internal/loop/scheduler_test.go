@@ -30,62 +30,98 @@ func (r *rig) fill(n int) (completed *int) {
 	return completed
 }
 
-// A goroutine that computes gets a time slice after every 61 others. So once it has had two, a round
-// completes all reads, and lets the goroutines of the global run queue run too.
-func TestRoundGrowsAfterATimeSlice(t *testing.T) {
+func TestRoundsBesideAComputation(t *testing.T) {
 	const slice = time.Duration(timeSlice)
-	for _, test := range []struct {
-		gap     time.Duration // in each yield
-		patient bool
-		want    string // the reads that are complete at each yield, and whether it is global
+	for name, test := range map[string]struct {
+		first, later time.Duration // how long the readers of a round take
+		others       time.Duration // in every yield
+		collector    time.Duration
+		inMemory     bool
+		want         string // the reads of each round, and "+" for spacers
 	}{
-		{slice - 1, true, "32 false, 64 false, 96 false, 128 false, 129 false, "},
-		{slice, true, "32 false, 64 false, 129 true, "},
-		{slice, false, "129 false, "},
+		"quick readers":       {want: "32 32 "},
+		"a job":               {first: 4 * slice, want: "32 + 8 16 8 "},
+		"slow readers":        {first: 4 * slice, later: slice, want: "32 + 8 8 8 8 "},
+		"blocked readers":     {first: 4 * slice, collector: slice, want: "32 + 8 8 8 8 "},
+		"other goroutines":    {others: 4 * slice, want: "32 32 "},
+		"device is in memory": {first: 4 * slice, inMemory: true, want: "64 "},
 	} {
 		withRig(t, func(r *rig) {
-			r.patient = test.patient
-			completed, got := r.fill(4*RoundReads+1), ""
-			r.runOthers = func(global bool) {
-				got += fmt.Sprintf("%d %v, ", *completed, global)
-				if quota := r.ReadQuota(); global && quota > 0 {
-					r.t.Errorf("%d more reads may complete during a yield", quota)
+			r.patient = !test.inMemory
+			completed := r.fill(2 * RoundReads)
+			got, takes := "", test.first
+			r.runOthers = func(bool) {
+				time.Sleep(test.others)
+				if *completed == 0 {
+					return
 				}
-				time.Sleep(test.gap)
+				got += fmt.Sprint(*completed, " ")
+				*completed = 0
+				time.Sleep(takes)
+				takes = test.later
 			}
+			r.awaitCollector = func() { time.Sleep(test.collector) }
+			r.addSpacers = func() { got += "+ " }
 			r.RunRounds()
 			if got != test.want {
-				r.t.Errorf("%+v: the rounds are %q", test, got)
+				r.t.Errorf("%s: the rounds are %q, want %q", name, got, test.want)
 			}
 		})
 	}
 }
 
+func TestSpacersAreFewAndExit(t *testing.T) {
+	addSpacers()
+	addSpacers()
+	if n := spacers.Load(); n > maxSpacers {
+		t.Errorf("%d spacers are running", n)
+	}
+	testenv.WaitUntil(t, "the spacers exit", func() bool { return spacers.Load() == 0 })
+}
+
 // The readers of kernel sockets wait in the global run queue. While the poller keeps the local queue
 // full, Go runs only one of them after every 61 other goroutines.
 func TestYieldsServeTheGlobalRunQueue(t *testing.T) {
-	withRig(t, func(r *rig) {
-		var global []int
-		for number := 1; number <= 20; number++ {
-			r.runOthers = func(isGlobal bool) {
-				if isGlobal {
+	for _, test := range []struct {
+		patient bool
+		job     time.Duration // in each global yield; a local yield takes a millisecond
+		want    []int
+	}{
+		{true, 0, []int{8, 16, 24, 32}},
+		{true, 10 * time.Millisecond, []int{8, 32}},
+		{false, 10 * time.Millisecond, []int{8, 16, 24, 32}},
+	} {
+		withRig(t, func(r *rig) {
+			r.patient = test.patient
+			var global []int
+			for number := 1; number <= 32; number++ {
+				r.runOthers = func(isGlobal bool) {
+					if !isGlobal {
+						r.AddWrite(r.clock.Nanos())
+						time.Sleep(time.Millisecond)
+						return
+					}
+					if test.patient && r.Has(DeferredWrites) {
+						r.t.Errorf("%+v: a response waits for the global run queue", test)
+					}
 					global = append(global, number)
+					time.Sleep(test.job)
 				}
+				r.yield()
 			}
-			r.yield(false)
-		}
-		if want := []int{8, 16}; !slices.Equal(global, want) {
-			r.t.Errorf("the yields %v are global, want %v", global, want)
-		}
-	})
+			if !slices.Equal(global, test.want) {
+				r.t.Errorf("%+v: the yields %v are global", test, global)
+			}
+		})
+	}
 }
 
 // A writer that has called runtime.Gosched waits in the global run queue, with the response that could
 // carry the ACK.
 func TestYieldWaitsForAYieldingWriter(t *testing.T) {
 	for name, test := range map[string]struct {
-		left       Work  // after the goroutines of the local run queue have run
-		sinceSlice int64 // the yields since the last time slice, or 0 if there was none
+		left       Work          // after the goroutines of the local run queue have run
+		sinceSlice time.Duration // since a job had a time slice, or 0 if there is no job
 		inMemory   bool
 		want       bool
 	}{
@@ -93,16 +129,16 @@ func TestYieldWaitsForAYieldingWriter(t *testing.T) {
 		"response sent":       {},
 		"response deferred":   {left: DeferredAcks | DeferredWrites},
 		"further requests":    {left: DeferredAcks | DeferredReads},
-		"recent time slice":   {left: DeferredAcks, sinceSlice: 16},
-		"old time slice":      {left: DeferredAcks, sinceSlice: 17, want: true},
+		"recent time slice":   {left: DeferredAcks, sinceSlice: time.Millisecond},
+		"old time slice":      {left: DeferredAcks, sinceSlice: time.Second, want: true},
 		"device is in memory": {left: DeferredAcks, inMemory: true},
 	} {
 		withRig(t, func(r *rig) {
 			r.patient = !test.inMemory
-			r.runOthers = func(bool) { time.Sleep(time.Duration(timeSlice)) }
-			for range test.sinceSlice {
-				r.yield(false)
-				r.runOthers = func(bool) {}
+			if test.sinceSlice > 0 {
+				now := r.clock.Nanos()
+				r.rounds.addGosched(now-timeSlice, now)
+				time.Sleep(test.sinceSlice)
 			}
 			got := false
 			r.runOthers = func(global bool) {
@@ -111,7 +147,7 @@ func TestYieldWaitsForAYieldingWriter(t *testing.T) {
 				r.Request(test.left)
 			}
 			r.Request(DeferredAcks)
-			r.yield(false)
+			r.yield()
 			if got != test.want {
 				r.t.Errorf("%s: the yield serves the global run queue: %v, want %v", name, got, test.want)
 			}
@@ -243,7 +279,7 @@ func TestSleepingPollerLimitsTheReads(t *testing.T) {
 	})
 }
 
-// The watchdog receives while goroutines wait for a CPU, and stops when the process is idle. A timer of
+// The watchdog receives while goroutines wait for a CPU, and checks rarely otherwise. A timer of
 // the program that fires right after the watchdog's takes its place as the next goroutine. The check
 // then waits in the run queue, and a later timer takes over.
 func TestWatchdogChecks(t *testing.T) {
@@ -252,7 +288,8 @@ func TestWatchdogChecks(t *testing.T) {
 		times    []time.Duration
 		receives int
 	}{
-		{"i", []time.Duration{20}, 0},
+		{"iiibi", []time.Duration{20, 272, 524, 776, 778}, 1},
+		{"i-bi", []time.Duration{20, 272, 300, 302}, 1},
 		{"bbbi", []time.Duration{20, 22, 24, 26}, 3},
 		{"b---bi", []time.Duration{20, 22, 50, 80, 140, 142}, 2},
 	} {
@@ -270,13 +307,46 @@ func TestWatchdogChecks(t *testing.T) {
 					r.checkDevices(int64(runnable))
 				}
 			}
+			r.closed.Store(true)
+			r.checkDevices(1)
 			select {
 			case <-fired:
-				r.t.Errorf("%s: the watchdog does not stop", test.checks)
+				r.t.Errorf("%s: the watchdog of a closed loop does not stop", test.checks)
 			case <-time.After(time.Hour):
 			}
 			if receives != test.receives {
 				r.t.Errorf("%s: %d checks have received, want %d", test.checks, receives, test.receives)
+			}
+		})
+	}
+}
+
+func TestStalls(t *testing.T) {
+	for name, test := range map[string]struct {
+		gap    time.Duration // until the first turn
+		isIdle bool          // the checks run meanwhile, and find a free CPU
+		frames int
+		want   int
+	}{
+		"stall":               {gap: 1100 * time.Millisecond, frames: 1, want: 1},
+		"short gap":           {gap: 900 * time.Millisecond, frames: 1},
+		"no frame has waited": {gap: time.Minute},
+		"idle process":        {gap: time.Minute, isIdle: true, frames: 1},
+	} {
+		withRig(t, func(r *rig) {
+			stalls := 0
+			r.stalled = func() { stalls++ }
+			r.watchdog.init(func() {
+				if test.isIdle {
+					r.checkDevices(0)
+				}
+			})
+			r.startWatchdog()
+			time.Sleep(test.gap)
+			r.Received(r.clock.Nanos(), test.frames)
+			r.Received(r.clock.Nanos(), test.frames)
+			if stalls != test.want {
+				r.t.Errorf("%s: %d stalls, want %d", name, stalls, test.want)
 			}
 		})
 	}
@@ -293,13 +363,42 @@ func TestGoReportsRunnableGoroutines(t *testing.T) {
 	testenv.WaitUntil(t, "a goroutine waits for a CPU", func() bool { return runnableGoroutines() > 0 })
 }
 
-// The watchdog wakes no more readers than a round does, and only as many as the run queue can keep in order.
+// The watchdog runs one overdue round, as far as the run queue can keep its readers in order.
 func TestWatchdogLimitsTheReads(t *testing.T) {
-	for runnable, want := range map[int64]int{1: RoundReads, maxRunnable - 5: 5, 1000: 0} {
-		r := newRig(t, false)
-		completed := r.fill(1000)
-		if r.receiveIfNeglected(runnable); *completed != want {
-			t.Errorf("beside %d runnable goroutines it has completed %d reads, want %d", runnable, *completed, want)
-		}
+	const slice = time.Duration(timeSlice)
+	for name, test := range map[string]struct {
+		took, since time.Duration // of the last round
+		isYielding  bool
+		runnable    int64
+		want        int
+	}{
+		"overdue":           {since: 2 * slice, runnable: 1, want: RoundReads},
+		"not yet":           {since: slice, runnable: 1},
+		"slow readers":      {took: 8 * slice, since: 2 * slice, runnable: 1, want: 4},
+		"readers still run": {since: time.Second, isYielding: true, runnable: 1},
+		"long run queue":    {since: 2 * slice, runnable: maxRoundReads - 5, want: 5},
+		"full run queue":    {since: 2 * slice, runnable: 1000},
+	} {
+		withRig(t, func(r *rig) {
+			completed := r.fill(1000)
+			checkTwice := func(bool) {
+				r.runOthers = func(bool) {}
+				time.Sleep(test.since)
+				r.receiveIfNeglected(test.runnable)
+				time.Sleep(watchdogIntervals[0])
+				r.receiveIfNeglected(test.runnable)
+			}
+			r.rounds.addYield(0, int64(test.took), r.clock.Nanos())
+			if test.isYielding {
+				r.goScheduler = newGoScheduler(checkTwice)
+				r.setReadQuota(0)
+				r.measureRound()
+			} else {
+				checkTwice(false)
+			}
+			if *completed != test.want {
+				r.t.Errorf("%s: it has completed %d reads, want %d", name, *completed, test.want)
+			}
+		})
 	}
 }
