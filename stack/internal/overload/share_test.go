@@ -118,7 +118,7 @@ func TestBurst(t *testing.T) {
 }
 
 func TestBurstOfNeighborsOnALoadedCore(t *testing.T) {
-	for k, want := range map[Kind]int64{NeighborRequest: 24 * ms, FromNeighbor: 24 * ms, Announcement: 4 * ms} {
+	for k, want := range map[Kind]int64{NeighborRequest: 24 * ms, NeighborReply: 24 * ms, FromNeighbor: 24 * ms, Announcement: 4 * ms} {
 		c := core{requestsPerTurn: 64}
 		c.receive(50_000, Stray) // spends the savings
 		for burst := range 3 {
