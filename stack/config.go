@@ -172,8 +172,6 @@ type Route struct {
 //   - A write that blocks, a SYN cookie, and the caches of neighbours, routes, path MTUs and
 //     sequence numbers. Nothing is lost.
 //   - The rate of requests for the kernel's routes to TCP clients. The kernel serves those clients.
-//   - The packets that wait for one next hop. gVisor counts these drops together with other errors,
-//     in ip_out_errors.
 //   - The rate of ICMP errors that the host sends. Any port scan reaches this limit, and Linux is
 //     silent too.
 type Limits struct {

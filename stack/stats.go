@@ -29,7 +29,7 @@ type Stats struct {
 	// that only wait for their acknowledgement. Posted counts ops that it has not started.
 	Waiting int `json:"waiting"`
 	Posted  int `json:"posted"`
-	// Unresolved counts next hops whose MAC address is being resolved, or that wait for their turn.
+	// Unresolved counts next hops whose MAC address is being resolved.
 	Unresolved int `json:"unresolved"`
 	// PeerConns counts the connections that count towards Limits.ConnsPerPeer.
 	PeerConns int `json:"peer_conns"`

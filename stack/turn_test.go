@@ -211,36 +211,39 @@ func TestOneGoroutineLeadsAtATime(t *testing.T) {
 	}
 }
 
-// Packets come from 100 addresses of the link that do not exist, and each answer needs a next hop
+// Packets come from 1,100 addresses of the link that do not exist, and each answer needs a next hop
 // that never resolves.
 func TestRepliesToForgedSourcesAreBounded(t *testing.T) {
 	us := netip.MustParseAddr("10.0.0.2")
-	for name, frame := range map[string]func(to hal.MAC, i byte) []byte{
-		"SYN": func(to hal.MAC, i byte) []byte { return synFrame(to, netip.AddrFrom4([4]byte{10, 0, 0, i}), us) },
-		"echo over IPv6": func(to hal.MAC, i byte) []byte {
-			return echo6Frame(to, netip.AddrFrom16([16]byte{0: 0xfd, 15: i}), netip.MustParseAddr("fd00::2"))
+	for name, frame := range map[string]func(to hal.MAC, i int) []byte{
+		"SYN": func(to hal.MAC, i int) []byte {
+			return synFrame(to, netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), us)
+		},
+		"echo over IPv6": func(to hal.MAC, i int) []byte {
+			return echo6Frame(to, netip.AddrFrom16([16]byte{0: 0xfd, 14: byte(i >> 8), 15: byte(i)}), netip.MustParseAddr("fd00::2"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { // gVisor gives up a resolution after 3 s
+			synctest.Test(t, func(t *testing.T) { // the host gives up a resolution after 3 s
 				da, db, err := loopback.Pair(loopback.Config{})
 				if err != nil {
 					t.Fatal(err)
 				}
 				defer da.Close()
-				h := host(t, Config{}, "b", db, "10.0.0.2/24", "fd00::2/64")
+				h := host(t, Config{}, "b", db, "10.0.0.2/16", "fd00::2/64")
 				ready(t, h)
 				listen(t, h, api.TCP4, "10.0.0.2:80")
 				_, tx, _ := da.Queue(0)
-				for i := range 100 {
-					sendFrame(t, tx, frame(db.Info().MAC, byte(100+i)))
+				for i := range 1100 {
+					sendFrame(t, tx, frame(db.Info().MAC, 100+i))
+					synctest.Wait()
 				}
 				testenv.WaitUntil(t, "all packets are processed", func() bool {
 					s := h.Stats()
-					return s.Interfaces[0].RxPackets >= 100 && s.IP.Delivered+s.Interfaces[0].Drops["rx-unresolved-next-hops"] >= 100
+					return s.Interfaces[0].RxPackets >= 1100 && s.IP.Delivered+s.Interfaces[0].Drops["rx-unresolved-next-hops"] >= 1100
 				})
 				s := h.Stats()
-				if n := s.Interfaces[0].Drops["rx-unresolved-next-hops"]; n != 50 || s.Unresolved != 50 {
+				if n := s.Interfaces[0].Drops["rx-unresolved-next-hops"]; n != 1100-1024 || s.Unresolved != 1024 {
 					t.Errorf("%d packets were refused, and %d next hops are being resolved", n, s.Unresolved)
 				}
 			})

@@ -57,6 +57,8 @@ func (t *transmitter) copyPrefix(pkt *stack.PacketBuffer) []byte {
 func addressHash(h *offload.Headers, frame []byte) int {
 	addresses := frame[:min(len(frame), len(hal.MAC{}))]
 	switch {
+	case h.Proto == uint8(header.ICMPv6ProtocolNumber) && h.ICMPType == uint8(header.ICMPv6NeighborSolicit):
+		addresses = hal.Broadcast[:] // as for ARP requests, so that a scan fills only one bucket
 	case h.Version == 4 && len(frame) >= h.L3+header.IPv4MinimumSize:
 		addresses = frame[h.L3+12 : h.L3+header.IPv4MinimumSize]
 	case h.Version == 6 && len(frame) >= h.L3+header.IPv6MinimumSize:

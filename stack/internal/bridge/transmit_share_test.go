@@ -183,6 +183,20 @@ func TestRepliesToOthersPassAFlood(t *testing.T) {
 	}
 }
 
+func TestSolicitationsOfAScanFillOneBucket(t *testing.T) {
+	f := newFullBridge(t)
+	for i := range 256 {
+		frame := icmpFrame(6, uint8(header.ICMPv6NeighborSolicit))
+		frame[hal.EthernetHeaderLen+header.IPv6MinimumSize-1] = byte(i) // the solicited-node group
+		f.RelayFrame(frame)
+	}
+	honest := tcpFrame(2, push, 1, 1)
+	f.RelayFrame(honest)
+	if count(f.send(3), honest) != 1 {
+		t.Error("a segment waits behind the solicitations")
+	}
+}
+
 func TestRetransmissionLeavesTheBucketOfAFlood(t *testing.T) {
 	f := newFullBridge(t)
 	bucketOf := func(peer uint32) int {

@@ -18,6 +18,8 @@ type manyNeighbors struct {
 	w         *world
 	v6        bool
 	silent    bool
+	reply     func(frame []byte)         // sends the response to a request
+	asked     map[netip.Addr][]time.Time // when the host has asked all hosts for each address
 	macs      map[netip.Addr]hal.MAC
 	requests  int                    // of the host, for link addresses
 	datagrams map[netip.Addr]hal.MAC // of the host: the link addresses they went to
@@ -26,6 +28,8 @@ type manyNeighbors struct {
 
 func (w *world) addNeighbors(v6 bool, size int) *manyNeighbors {
 	c := &manyNeighbors{w: w, v6: v6, macs: map[netip.Addr]hal.MAC{}, datagrams: map[netip.Addr]hal.MAC{}, segments: map[netip.Addr]bool{}}
+	c.reply = w.send
+	c.asked = map[netip.Addr][]time.Time{}
 	a := netip.MustParseAddr("10.0.1.0")
 	if v6 {
 		a = netip.MustParseAddr("fd77::1:0")
@@ -42,18 +46,19 @@ func (c *manyNeighbors) frame(p []byte) {
 	ethertype := int(p[12])<<8 | int(p[13])
 	switch {
 	case ethertype == 0x0806 && p[21] == 1 && [4]byte(p[38:42]) != [4]byte(p[28:32]):
-		c.requests++
-		if a := netip.AddrFrom4([4]byte(p[38:42])); !c.silent && c.macs[a] != (hal.MAC{}) {
-			c.w.send(stacktest.Ether(c.w.mac(), c.macs[a], 0x0806, stacktest.ARP(2, c.macs[a], a, c.w.mac(), stacktest.Host4)))
+		a := netip.AddrFrom4([4]byte(p[38:42]))
+		c.countRequest(a, hal.MAC(p))
+		if !c.silent && c.macs[a] != (hal.MAC{}) {
+			c.reply(stacktest.Ether(c.w.mac(), c.macs[a], 0x0806, stacktest.ARP(2, c.macs[a], a, c.w.mac(), stacktest.Host4)))
 		}
 	case ethertype == 0x86dd && p[20] == 58 && p[54] == 135:
 		a := netip.AddrFrom16([16]byte(p[62:78]))
 		if a != stacktest.Host6 {
-			c.requests++
+			c.countRequest(a, hal.MAC(p))
 		}
 		if mac, ok := c.macs[a]; ok && !c.silent {
 			body := append(append([]byte{136, 0, 0, 0, 0x60, 0, 0, 0}, a.AsSlice()...), 2, 1)
-			c.w.send(stacktest.Ether(c.w.mac(), mac, 0x86dd, stacktest.ICMP6(a, stacktest.Host6, append(body, mac[:]...))))
+			c.reply(stacktest.Ether(c.w.mac(), mac, 0x86dd, stacktest.ICMP6(a, stacktest.Host6, append(body, mac[:]...))))
 		}
 	case ethertype == 0x0800 && p[23] == 6:
 		c.segments[netip.AddrFrom4([4]byte(p[30:34]))] = true
@@ -63,6 +68,13 @@ func (c *manyNeighbors) frame(p []byte) {
 		c.datagrams[netip.AddrFrom4([4]byte(p[30:34]))] = hal.MAC(p[:6])
 	case ethertype == 0x86dd && p[20] == 17:
 		c.datagrams[netip.AddrFrom16([16]byte(p[38:54]))] = hal.MAC(p[:6])
+	}
+}
+
+func (c *manyNeighbors) countRequest(a netip.Addr, to hal.MAC) {
+	c.requests++
+	if to.IsMulticast() {
+		c.asked[a] = append(c.asked[a], c.w.now)
 	}
 }
 

@@ -56,7 +56,7 @@ func (n *neighbors) probeUnconfirmed() {
 		n.st.RemoveNeighbor(k.nic, gv.Protocol(k.ip()), k.addr)
 	}
 	for _, k := range probed {
-		n.probe(k, "") // ask all hosts, because another host may have the address now
+		requestMAC(n.st, k, tcpip.Address{}, "") // ask all hosts, because another host may have the address now
 	}
 	if len(probed) > 0 {
 		n.recheckTimer.Reset(retransTimer)

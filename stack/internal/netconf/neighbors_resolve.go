@@ -1,298 +1,257 @@
 package netconf
 
 import (
+	"hash/crc32"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/base/fifo"
-	"github.com/ringtail-net/ringtail/stack/internal/gv"
-	"github.com/ringtail-net/ringtail/stack/internal/ilist"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// gVisor resolves the next hops, but the host queues their packets, and decides when each resolution
-// begins.
+// The host resolves next hops itself. It asks for each at once, and then once a second (RFC 1122,
+// section 2.3.2.1; RFC 4861, section 7.2.2). No entry is evicted, so the size of the table bounds the
+// rate of requests. A next hop enters gVisor's table only when it responds, because a scan would
+// otherwise evict the live neighbours there.
 //
 // Upstream cause (stack/pending_packets.go): gVisor queues packets for only 64 next hops. For the
 // 65th, it fails the packets of the oldest, in a goroutine of its own. Proposed fix: Make the limit
 // configurable, and fail the packets in a timer of the stack's clock.
 
-// A hopClass tells why a next hop is being resolved. Each class has limits of its own, so that
-// neither a scan nor a flood from forged addresses delays the other classes.
-type hopClass int
+// A hopClass tells why a next hop is needed. Each class has limits of its own, so that neither a
+// scan nor a flood from forged addresses delays the other classes.
+type hopClass uint8
 
 const (
-	forDial    hopClass = iota // the first packet is the SYN of a dial
-	forReply                   // the host replies to a received packet
-	forRouter                  // the next hop is a router
-	forTransit                 // the first packet is forwarded
-	forOther                   // the first packet is a datagram, or belongs to a connection
+	forDial    hopClass = iota // the SYN of a dial
+	forReply                   // the reply to a received packet
+	forGateway                 // any packet to or through a gateway
+	forTransit                 // a forwarded packet
+	forOther                   // a datagram, or a segment of a connection
+	forSample                  // a dropped packet that dropSample has chosen
 	hopClasses
 )
 
-// maxResolving is how many next hops of each class are resolved at a time. Together they must fit
-// into gVisor's table of 512 entries, with room to spare for the resolved entries of one turn.
-var maxResolving = [hopClasses]int{forDial: 256, forReply: 50, forRouter: 8, forTransit: 64, forOther: 64}
+// maxHops is how many unresolved next hops each class may have. The routes bound the gateways.
+var maxHops = [hopClasses]int{forDial: 4096, forReply: 1024, forGateway: math.MaxInt, forTransit: 1024, forOther: 4096, forSample: 512}
 
 const (
-	maxHopPackets   = 256 // for one next hop, as in gVisor
-	maxClassPackets = 64 * maxHopPackets
+	maxHopPackets = 256 // for one next hop, as in gVisor
+	maxClassBytes = 32 << 20
+	minCharge     = 2 << 10 // for one packet, in bytes
 
-	// A next hop that has waited longer than maxWait is dropped when its class next has a free slot.
-	// Without that limit, the SYNs of abandoned dials could delay a new dial for minutes. A dial that
-	// still lasts queues its next hop again when it retransmits.
-	maxWait = 10 * time.Second
+	sampleInterval = 250 * time.Millisecond // how long a dropSample collects
 )
 
 // An unresolvedHop holds the packets for a next hop whose MAC address is unknown.
 type unresolvedHop struct {
-	key     Neighbor
-	class   hopClass
+	key      Neighbor
+	class    hopClass    // the class that has created the entry
+	timer    tcpip.Timer // calls ask
+	requests int
+	mac      tcpip.LinkAddress // the result; empty after a failure
+
+	packets fifo.Queue[queuedPacket]
+	route   *stack.Route // of the first packet, or nil
 	nic     stack.NetworkInterface
-	packets fifo.Queue[*stack.PacketBuffer]
-	mac     tcpip.LinkAddress // the result; empty after a failure
-
-	inResolving ilist.Node[unresolvedHop]
-
-	// These fields are for a next hop that has had to wait for its turn.
-	route     *stack.Route
-	queuedAt  tcpip.MonotonicTime
-	inWaiting ilist.Node[unresolvedHop]
 }
 
-// release frees what the next hop holds.
-func (h *unresolvedHop) release() {
-	for _, pkt := range h.packets.Items() {
-		pkt.DecRef()
-	}
-	if h.route != nil {
-		h.route.Release()
-	}
+type queuedPacket struct {
+	pkt    *stack.PacketBuffer
+	class  hopClass
+	charge int // in bytes
 }
 
-// A classQueue accounts for the unresolved next hops of one class.
-type classQueue struct {
-	waiting   ilist.List[unresolvedHop] // their resolution has not begun; oldest first
-	resolving ilist.List[unresolvedHop] // their resolution has begun; oldest first
-	packets   int
-}
-
-// resolutions holds the unresolved next hops of a core. It is safe for concurrent use. gVisor calls
-// it under the lock of a neighbour entry, so the holder of mu must not look up a neighbour.
+// resolutions is the table of a core's unresolved next hops. It is safe for concurrent use. gVisor
+// calls it under the lock of a neighbour entry, so the holder of mu must not look up a neighbour.
 type resolutions struct {
-	st        *stack.Stack
-	reached   limit.Recorder
-	outErrors *tcpip.StatCounter // of st, whose method Stats is too slow to call for each packet
+	st         *stack.Stack
+	gateways   *gatewayLog
+	reached    limit.Recorder
+	outErrors  *tcpip.StatCounter // of st, whose method Stats is too slow to call for each packet
+	isProvoked atomic.Bool        // ask is sending a request that a peer may have caused
 
-	mu      sync.Mutex
-	hops    map[Neighbor]*unresolvedHop
-	classes [hopClasses]classQueue
-	closed  bool
+	mu     sync.Mutex
+	hops   map[Neighbor]*unresolvedHop
+	silent map[Neighbor]bool                     // the last resolution has failed; emptied when full
+	used   [hopClasses]struct{ hops, bytes int } // includes resolved and failed
+	sample dropSample
+	random *rand.Rand // separate from gVisor's source, whose numbers a simulation's seed fixes
+	closed bool
 
-	// These next hops have their result, and wait for the call of deliver.
+	// These next hops have their result. While there are any, a call of deliver is due.
 	resolved, failed fifo.Queue[*unresolvedHop]
-	isDeliveryDue    bool
 }
 
-func (q *resolutions) init(st *stack.Stack, reached limit.Recorder) {
+func (q *resolutions) init(st *stack.Stack, gateways *gatewayLog, reached limit.Recorder) {
 	q.st = st
+	q.gateways = gateways
 	q.reached = reached
 	q.outErrors = st.Stats().IP.OutgoingPacketErrors
 	q.hops = map[Neighbor]*unresolvedHop{}
+	q.silent = map[Neighbor]bool{}
+	q.random = rand.New(rand.NewPCG(uint64(st.Seed()), 0))
 }
 
-// add queues a copy of a packet until the next hop of its route is resolved. If other packets
-// wait for that next hop already, shouldMove decides whether class applies.
+// add queues a copy of a packet until the next hop of its route is resolved, or counts a drop.
 func (q *resolutions) add(nic stack.NetworkInterface, r *stack.Route, pkt *stack.PacketBuffer, class hopClass) {
+	origin := uint8(class)
 	if class == forTransit {
-		q.makeRoomInTransit(nextHopOf(r))
+		source := pkt.Network().SourceAddress()
+		origin = uint8(crc32.ChecksumIEEE(source.AsSlice()))
 	}
-	if h := q.push(nic, r, pkt, class); h != nil {
-		q.begin(h, r)
-	}
-}
-
-// makeRoomInTransit gives up the oldest resolution for forwarded packets if a next hop needs its
-// slot. A live neighbour responds long before it is the oldest, whereas in a queue it would wait
-// behind all the dead addresses of a scan.
-func (q *resolutions) makeRoomInTransit(key Neighbor) {
-	q.mu.Lock()
-	h := q.hops[key]
-	resolving := &q.classes[forTransit].resolving
-	if resolving.Len() < maxResolving[forTransit] || (h != nil && h.inResolving.IsListed()) {
-		q.mu.Unlock()
-		return
-	}
-	oldest := resolving.First()
-	q.remove(oldest)
-	q.mu.Unlock()
-	q.countDrops(oldest.packets.Len())
-	oldest.release()
-	// The entries of a scan would otherwise evict those of the other classes.
-	q.st.RemoveNeighbor(oldest.key.nic, gv.Protocol(oldest.key.ip()), oldest.key.addr)
-}
-
-// push is the part of add that holds the lock. It returns the next hop if its resolution has to
-// begin now.
-func (q *resolutions) push(nic stack.NetworkInterface, r *stack.Route, pkt *stack.PacketBuffer, class hopClass) *unresolvedHop {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	key := nextHopOf(r)
-	h, exists := q.hops[key]
-	moves := exists && q.shouldMove(h, class)
-	if moves {
-		q.move(h, class)
-	} else if exists {
-		class = h.class
+	if q.closed {
+		return
 	}
-	c := &q.classes[class]
-	switch {
-	case exists && h.packets.Len() == maxHopPackets:
-		h.packets.Items()[0].DecRef() // RFC 4861, section 7.2.2
-		h.packets.Drop(1)
-		c.packets--
+	h := q.enterOrSample(nextHopOf(r), class, origin)
+	if h == nil || q.used[class].bytes >= maxClassBytes {
 		q.outErrors.Increment()
-		q.reached.AddPeer(limit.NextHopQueue, key.ip())
-	case q.closed:
-		return nil
-	case c.packets == maxClassPackets:
-		q.countDrops(1)
-		return nil
-	case !exists:
-		h = &unresolvedHop{key: key, class: class, nic: nic}
-		q.hops[key] = h
+		q.reached.Add(limit.NextHops, 1)
+		return
 	}
-	h.packets.Push(pkt.Clone())
-	c.packets++
-	if exists && !moves {
-		return nil
+	if h.route == nil {
+		r.Acquire()
+		h.route = r
+		h.nic = nic
 	}
-	if q.hasSlot(class) {
-		c.resolving.Add(&h.inResolving, h)
+	if h.packets.Len() == maxHopPackets {
+		q.freeOldest(h) // RFC 4861, section 7.2.2
+		q.outErrors.Increment()
+		q.reached.AddPeer(limit.NextHopQueue, h.key.ip())
+	}
+	charge := max(pkt.MemSize(), minCharge)
+	q.used[class].bytes += charge
+	h.packets.Push(queuedPacket{pkt.Clone(), class, charge})
+}
+
+// admitReply reports whether there is room for a reply. If there is none, the neighbour may still be
+// resolved, as for a packet that add drops.
+func (q *resolutions) admitReply(k Neighbor) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if used := q.used[forReply]; used.hops < maxHops[forReply] && used.bytes < maxClassBytes {
+		return true
+	}
+	q.enterOrSample(k, forReply, uint8(forReply))
+	return false
+}
+
+// enter returns the entry of a next hop, which it creates if necessary. It returns nil if the class
+// has no room for that. The caller holds q.mu.
+func (q *resolutions) enter(k Neighbor, class hopClass) *unresolvedHop {
+	if h := q.hops[k]; h != nil || q.used[class].hops == maxHops[class] {
 		return h
 	}
-	r.Acquire()
-	h.route = r
-	h.queuedAt = q.st.Clock().NowMonotonic()
-	c.waiting.Add(&h.inWaiting, h)
+	h := &unresolvedHop{key: k, class: class}
+	h.timer = q.st.Clock().AfterFunc(0, func() { q.ask(h) })
+	q.hops[k] = h
+	delete(q.silent, k)
+	q.used[class].hops++
+	return h
+}
+
+// enterOrSample is like enter, but a next hop without room has a chance to be entered later.
+// Otherwise a lasting scan could take every entry that becomes free.
+func (q *resolutions) enterOrSample(k Neighbor, class hopClass, origin uint8) *unresolvedHop {
+	if h := q.enter(k, class); h != nil {
+		return h
+	}
+	if len(q.sample.hops) == 0 {
+		q.st.Clock().AfterFunc(sampleInterval, q.enterSample)
+	}
+	q.sample.offer(k, origin, q.random)
 	return nil
 }
 
-// hasSlot reports whether a further resolution of a class may begin now. The caller holds q.mu.
-func (q *resolutions) hasSlot(class hopClass) bool {
-	c := &q.classes[class]
-	return c.resolving.Len() < maxResolving[class] && c.waiting.Len() == 0
-}
-
-// shouldMove reports whether a next hop is better off in the class of a further packet, because
-// it waits for its turn or may be given up. The caller holds q.mu.
-func (q *resolutions) shouldMove(h *unresolvedHop, to hopClass) bool {
-	hasRoom := q.classes[to].packets+h.packets.Len() < maxClassPackets
-	mayBeGivenUp := h.class == forTransit && to != forTransit
-	return (h.inWaiting.IsListed() || mayBeGivenUp) && q.hasSlot(to) && hasRoom
-}
-
-// move transfers a next hop and its packets to another class, in which it has no slot yet. The
-// caller holds q.mu.
-func (q *resolutions) move(h *unresolvedHop, to hopClass) {
-	q.remove(h)
-	h.class = to
-	q.hops[h.key] = h
-	q.classes[to].packets += h.packets.Len()
-}
-
-func (q *resolutions) countDrops(packets int) {
-	q.outErrors.IncrementBy(uint64(packets))
-	q.reached.Add(limit.NextHops, uint64(packets))
-}
-
-// begin makes gVisor resolve a next hop. r is a route through it.
-func (q *resolutions) begin(h *unresolvedHop, r *stack.Route) {
-	r.ResolvedFields(func(result stack.ResolvedFieldsResult) {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		if q.hops[h.key] == h {
-			q.end(h, result.RouteInfo.RemoteLinkAddress)
-		}
-	})
-}
-
-// learn reports the MAC address of a neighbour, whose packets then need not wait for their turn.
-func (q *resolutions) learn(k Neighbor, mac tcpip.LinkAddress) {
+func (q *resolutions) enterSample() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if h := q.hops[k]; h != nil {
-		q.end(h, mac)
+	for _, k := range q.sample.hops {
+		q.enter(k, forSample)
+	}
+	q.sample = dropSample{}
+}
+
+// ask sends the next request for a next hop, or gives up.
+func (q *resolutions) ask(h *unresolvedHop) {
+	var local tcpip.Address
+	q.mu.Lock()
+	if q.hops[h.key] != h { // another goroutine has just ended the resolution
+		q.mu.Unlock()
+		return
+	}
+	if h.route != nil {
+		local = h.route.LocalAddress()
+	}
+	h.timer.Reset(retransTimer)
+	q.mu.Unlock()
+	q.isProvoked.Store(h.class == forReply || h.class == forTransit || h.class == forSample)
+	defer q.isProvoked.Store(false)
+	h.requests++
+	if h.requests > maxProbes || requestMAC(q.st, h.key, local, "") != nil {
+		q.gateways.update(h.key, stack.Unreachable)
+		q.end(h.key, "")
 	}
 }
 
-// end records the result for a next hop, which is empty if the resolution has failed. The caller
-// holds q.mu.
-func (q *resolutions) end(h *unresolvedHop, mac tcpip.LinkAddress) {
-	q.remove(h)
+// end records the MAC address of a neighbour, which is empty if the resolution has failed. It returns
+// the entry that it has removed, or nil. The entry is valid until the next timer runs.
+func (q *resolutions) end(k Neighbor, mac tcpip.LinkAddress) *unresolvedHop {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	h := q.hops[k]
+	if h == nil {
+		return nil
+	}
+	delete(q.hops, k)
+	h.timer.Stop()
 	h.mac = mac
+	if q.resolved.Len()+q.failed.Len() == 0 {
+		q.st.Clock().AfterFunc(0, q.deliver) // gVisor's locks may be held now
+	}
 	if mac != "" {
 		q.resolved.Push(h)
-	} else {
-		q.failed.Push(h)
+		return h
 	}
-	q.scheduleDelivery()
+	q.failed.Push(h)
+	if len(q.silent) == stack.NeighborCacheSize {
+		clear(q.silent)
+	}
+	q.silent[k] = true
+	return h
 }
 
-// remove takes a next hop out of the accounts. The caller holds q.mu.
-func (q *resolutions) remove(h *unresolvedHop) {
-	c := &q.classes[h.class]
-	delete(q.hops, h.key)
-	c.packets -= h.packets.Len()
-	c.waiting.Remove(&h.inWaiting)
-	c.resolving.Remove(&h.inResolving)
-}
-
-// scheduleDelivery makes a timer call deliver, because gVisor's locks may be held now. The caller
-// holds q.mu.
-func (q *resolutions) scheduleDelivery() {
-	if !q.isDeliveryDue {
-		q.isDeliveryDue = true
+// deliver sends the packets of the resolved next hops, and fails the packets of one other next hop.
+// Further failures wait for later turns, because TCP queues only so many errors.
+func (q *resolutions) deliver() {
+	q.mu.Lock()
+	failures := min(q.failed.Len(), 1)
+	hops := slices.Concat(q.resolved.Items(), q.failed.Items()[:failures])
+	q.resolved.Truncate(0)
+	q.failed.Drop(failures)
+	if q.failed.Len() > 0 {
 		q.st.Clock().AfterFunc(0, q.deliver)
 	}
-}
-
-// deliver sends or fails the packets whose next hop has its result, and begins further resolutions.
-func (q *resolutions) deliver() {
-	for _, h := range q.takeResults() {
-		for _, pkt := range h.packets.Items() {
+	q.mu.Unlock()
+	for _, h := range hops {
+		for _, p := range h.packets.Items() {
 			if h.mac != "" {
-				h.nic.WritePacketToRemote(h.mac, pkt)
+				h.nic.WritePacketToRemote(h.mac, p.pkt)
 			} else {
-				q.fail(h.key.nic, pkt)
+				q.fail(h.key.nic, p.pkt)
 			}
 		}
-		h.release()
+		q.free(h)
 	}
-	for class := range hopClasses {
-		for q.beginOldest(class) {
-		}
-	}
-}
-
-// takeResults removes the resolved next hops, and one that has failed. The others wait for later
-// turns, because TCP queues only so many errors.
-func (q *resolutions) takeResults() (hops []*unresolvedHop) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	hops = append(hops, q.resolved.Items()...)
-	q.resolved.Drop(len(hops))
-	if q.failed.Len() > 0 {
-		hops = append(hops, q.failed.Items()[0])
-		q.failed.Drop(1)
-	}
-	q.isDeliveryDue = false
-	if q.failed.Len() > 0 {
-		q.scheduleDelivery()
-	}
-	return hops
 }
 
 // fail reports "host unreachable" to the socket of a packet, or to its sender if it was forwarded.
@@ -304,58 +263,49 @@ func (q *resolutions) fail(nic tcpip.NICID, pkt *stack.PacketBuffer) {
 	}
 }
 
-// beginOldest begins the resolution that has waited longest in a class, or drops its packets after
-// maxWait. It returns false if no next hop waits, or if the class is at its limit.
-func (q *resolutions) beginOldest(class hopClass) bool {
-	q.mu.Lock()
-	c := &q.classes[class]
-	h := c.waiting.First()
-	if h == nil || c.resolving.Len() == maxResolving[class] {
-		q.mu.Unlock()
-		return false
+// free releases an entry that has left the table.
+func (q *resolutions) free(h *unresolvedHop) {
+	if h.route != nil {
+		h.route.Release()
 	}
-	if q.st.Clock().NowMonotonic().Sub(h.queuedAt) > maxWait {
-		q.remove(h)
-		q.mu.Unlock()
-		q.countDrops(h.packets.Len())
-		h.release()
-		return true
-	}
-	c.waiting.Remove(&h.inWaiting)
-	c.resolving.Add(&h.inResolving, h)
-	r := h.route
-	h.route = nil
-	q.mu.Unlock()
-	q.begin(h, r)
-	r.Release()
-	return true
-}
-
-// count returns how many next hops of a class are unresolved.
-func (q *resolutions) count(class hopClass) int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.classes[class].resolving.Len() + q.classes[class].waiting.Len()
+	q.used[h.class].hops--
+	for h.packets.Len() > 0 {
+		q.freeOldest(h)
+	}
+}
+
+// freeOldest releases the first packet of a next hop. The caller holds q.mu.
+func (q *resolutions) freeOldest(h *unresolvedHop) {
+	p := h.packets.Items()[0]
+	h.packets.Drop(1)
+	q.used[p.class].bytes -= p.charge
+	p.pkt.DecRef()
+}
+
+// state reports whether a neighbour is being resolved, or whether its last resolution has failed.
+func (q *resolutions) state(k Neighbor) (isPending, hasFailed bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.hops[k] != nil, q.silent[k]
 }
 
 // close frees all packets. Later packets are dropped.
 func (q *resolutions) close() {
 	q.mu.Lock()
 	q.closed = true
-	all := append(q.resolved.Items(), q.failed.Items()...)
-	q.resolved = fifo.Queue[*unresolvedHop]{}
-	q.failed = fifo.Queue[*unresolvedHop]{}
-	for _, h := range q.hops {
-		q.remove(h)
-		all = append(all, h)
-	}
+	all := slices.Concat(q.resolved.Items(), q.failed.Items(), slices.Collect(maps.Values(q.hops)))
+	q.resolved.Truncate(0)
+	q.failed.Truncate(0)
+	clear(q.hops)
 	q.mu.Unlock()
 	for _, h := range all {
-		h.release()
+		q.free(h)
 	}
 }
 
-// Resolving returns the neighbours for whose MAC address packets are queued. Any goroutine may call
+// Resolving returns the neighbours whose MAC address is being resolved. Any goroutine may call
 // it, as well as IsResolving and Unresolved.
 func (m *Manager) Resolving() []Neighbor {
 	q := &m.neighbors.resolutions
@@ -366,10 +316,8 @@ func (m *Manager) Resolving() []Neighbor {
 
 // IsResolving reports whether Resolving would return a neighbour.
 func (m *Manager) IsResolving(k Neighbor) bool {
-	q := &m.neighbors.resolutions
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.hops[k] != nil
+	isPending, _ := m.neighbors.resolutions.state(k)
+	return isPending
 }
 
 // Unresolved returns how many neighbours Resolving would return.

@@ -14,24 +14,24 @@ const (
 
 // recentSenders records when unresolved neighbours have last sent a packet, because a program
 // replies in a later turn. It holds at least the latest sendersPerMap senders, and at most twice as
-// many. The zero value is empty.
+// many. Times are in nanoseconds of the host's clock. The zero value is empty.
 type recentSenders struct {
-	newer, older map[netip.Addr]time.Time
+	newer, older map[netip.Addr]int64
 }
 
-func (s *recentSenders) add(a netip.Addr, now time.Time) {
+func (s *recentSenders) add(a netip.Addr, now int64) {
 	if s.newer == nil || len(s.newer) == sendersPerMap {
 		s.older = s.newer
-		s.newer = map[netip.Addr]time.Time{}
+		s.newer = map[netip.Addr]int64{}
 	}
 	s.newer[a] = now
 }
 
 // has reports whether an address was added within replyTime.
-func (s *recentSenders) has(a netip.Addr, now time.Time) bool {
+func (s *recentSenders) has(a netip.Addr, now int64) bool {
 	added, ok := s.newer[a]
 	if !ok {
 		added, ok = s.older[a]
 	}
-	return ok && now.Sub(added) < replyTime
+	return ok && time.Duration(now-added) < replyTime
 }

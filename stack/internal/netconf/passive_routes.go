@@ -38,7 +38,7 @@ func (m *Manager) KernelRoute(key bridge.RouteKey, proto tcpip.TransportProtocol
 	if !ok || path.Way != sharedaddr.ByHost {
 		return key, syscall.ENETUNREACH
 	}
-	if proto == header.TCPProtocolNumber && !path.Via.IsValid() && !m.neighbors.mayReplyOnLink(key.Remote) {
+	if proto == header.TCPProtocolNumber && !path.Via.IsValid() && !m.neighbors.mayReplyOnLink(m.interfaces[0].id, key.Remote) {
 		return key, syscall.EHOSTUNREACH
 	}
 	if !key.Local.IsValid() {

@@ -90,7 +90,7 @@ func (i *iface) probeRouters() {
 		if r.probes > 0 {
 			mac = "" // ask all hosts, because another host may have the address now
 		}
-		err := i.m.neighbors.probe(Neighbor{i.id, gv.Address(r.addr)}, mac)
+		err := requestMAC(i.m.st, Neighbor{i.id, gv.Address(r.addr)}, tcpip.Address{}, mac)
 		if err != nil {
 			continue // there is no source address yet
 		}

@@ -1,6 +1,8 @@
 package netconf
 
 import (
+	"iter"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -75,6 +77,21 @@ func (m *Manager) Neighbors(nic tcpip.NICID) []NeighborStats {
 			list = append(list, n)
 		}
 	}
-	slices.SortFunc(list, func(a, b NeighborStats) int { return a.Addr.Compare(b.Addr) })
+	list = append(list, m.neighbors.resolutions.stats(nic)...)
+	slices.SortStableFunc(list, func(a, b NeighborStats) int { return a.Addr.Compare(b.Addr) })
+	return slices.CompactFunc(list, func(a, b NeighborStats) bool { return a.Addr == b.Addr })
+}
+
+// stats lists the next hops of an interface that have not responded.
+func (q *resolutions) stats(nic tcpip.NICID) (list []NeighborStats) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for state, keys := range map[string]iter.Seq[Neighbor]{"incomplete": maps.Keys(q.hops), "unreachable": maps.Keys(q.silent)} {
+		for k := range keys {
+			if k.nic == nic {
+				list = append(list, NeighborStats{Addr: k.ip(), State: state})
+			}
+		}
+	}
 	return list
 }
