@@ -1,88 +1,35 @@
 package server
 
 import (
-	"math"
-	"runtime/debug"
+	"log/slog"
+	"strings"
 	"testing"
-	"testing/fstest"
-	"testing/synctest"
-	"time"
 
-	"github.com/ringtail-net/ringtail/internal/base/hrtimer"
-)
-
-const (
-	mib     = 1 << 20
-	noLimit = math.MaxInt64
+	"github.com/ringtail-net/ringtail/internal/base/memlimit"
 )
 
 func TestDefaultShare(t *testing.T) {
+	const mib = 1 << 20
 	for _, c := range []struct {
 		hostMemory   int
 		processLimit int64
 		cores, want  int
+		warns        bool
 	}{
-		{0, noLimit, 1, 1024 * mib},
-		{0, noLimit, 4, 256 * mib},
-		{0, noLimit, 16, 128 * mib},
-		{1536 * mib, noLimit, 1, 1536 * mib},
-		{64 * mib, noLimit, 1, 128 * mib},
-		{0, 2048 * mib, 2, 256 * mib},
-		{0, 256 * mib, 1, 128 * mib},
+		{0, memlimit.None, 1, 1024 * mib, false},
+		{0, memlimit.None, 4, 256 * mib, false},
+		{0, memlimit.None, 16, 128 * mib, false},
+		{1536 * mib, memlimit.None, 1, 1536 * mib, false},
+		{64 * mib, memlimit.None, 1, 128 * mib, false},
+		{0, 2048 * mib, 2, 256 * mib, false},
+		{0, 256 * mib, 1, 128 * mib, false},
+		{0, 255 * mib, 1, 128 * mib, true},
+		{0, 2048 * mib, 16, 128 * mib, true},
 	} {
-		if got := defaultShare(c.hostMemory, c.processLimit, c.cores); got != c.want {
-			t.Errorf("%+v: got %d", c, got)
+		var log strings.Builder
+		got := defaultShare(c.hostMemory, c.processLimit, c.cores, &warnings{logger: slog.New(slog.NewTextHandler(&log, nil))})
+		if got != c.want || strings.Contains(log.String(), "set MaxBufferedBytes") != c.warns {
+			t.Errorf("%+v: got %d, and the log %q", c, got, log.String())
 		}
 	}
-}
-
-func TestOnlyRealTimeHasAProcessLimit(t *testing.T) {
-	const limit = 1 << 40
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
-	now := time.Now()
-	if got := processLimit(now); got > limit && !hrtimer.IsVirtual(now) {
-		t.Errorf("the limit is %d, which is above Go's", got)
-	}
-	synctest.Test(t, func(t *testing.T) {
-		if got := processLimit(time.Now()); got != noLimit {
-			t.Errorf("the limit in a bubble is %d", got)
-		}
-	})
-}
-
-// cgroupFiles returns a machine with both versions of cgroups, on which the process is in groups.
-func cgroupFiles(groups string) fstest.MapFS {
-	return fstest.MapFS{
-		"proc/self/cgroup":                             {Data: []byte(groups)},
-		"sys/fs/cgroup/free/memory.max":                {Data: []byte("max\n")},
-		"sys/fs/cgroup/pod/memory.max":                 {Data: []byte("2000\n")},
-		"sys/fs/cgroup/pod/small/memory.max":           {Data: []byte("1000\n")},
-		"sys/fs/cgroup/pod/large/memory.max":           {Data: []byte("3000\n")},
-		"sys/fs/cgroup/memory/memory.limit_in_bytes":   {Data: []byte("5000\n")},
-		"sys/fs/cgroup/memory/a/memory.limit_in_bytes": {Data: []byte("4000\n")},
-	}
-}
-
-func TestCgroupLimit(t *testing.T) {
-	for groups, want := range map[string]int64{
-		"":                          noLimit,
-		"0::/free\n":                noLimit,
-		"0::/pod/small\n":           1000,
-		"0::/pod/large\n":           2000,
-		"5:cpu:/pod\n4:memory:/a\n": 4000,
-		"4:memory:/docker/1\n0::/":  5000,
-	} {
-		if got := cgroupLimit(cgroupFiles(groups)); got != want {
-			t.Errorf("%q: got %d, want %d", groups, got, want)
-		}
-	}
-}
-
-func FuzzCgroupLimit(f *testing.F) {
-	f.Add("4:memory:../a\n0::/pod/small\n")
-	f.Fuzz(func(t *testing.T, groups string) {
-		if got := cgroupLimit(cgroupFiles(groups)); got < 1000 {
-			t.Errorf("no file has the limit %d", got)
-		}
-	})
 }

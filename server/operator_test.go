@@ -15,6 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/debug"
+	"github.com/ringtail-net/ringtail/internal/base/memlimit"
 	"github.com/ringtail-net/ringtail/server"
 	"github.com/ringtail-net/ringtail/stack"
 )
@@ -94,6 +95,7 @@ func TestDefaultLimitFollowsTheHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { check(t, ringtail.Config{Cores: 2}, 512<<20) })
 	synctest.Test(t, func(t *testing.T) { check(t, ringtail.Config{Limits: limits}, limits.Memory) })
 	t.Run("kernel", func(t *testing.T) {
-		check(t, ringtail.Config{HAL: "kernel:", Limits: limits}, server.CappedShare(limits.Memory))
+		capped := memlimit.Cap(limits.Memory, memlimit.OfProcess(time.Now()))
+		check(t, ringtail.Config{HAL: "kernel:", Limits: limits}, max(capped, 128<<20))
 	})
 }

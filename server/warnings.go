@@ -84,6 +84,11 @@ func (w *warnings) shortOfMemory(share int) {
 	}
 }
 
+func (w *warnings) defaultTooLarge(size, processLimit int64) {
+	w.logger.Warn("server: the buffers may take more than half of the process's memory limit; "+
+		"set MaxBufferedBytes, use fewer cores, or raise the limit", "buffers", size, "limit", processLimit)
+}
+
 func (w *warnings) jobsRemain() {
 	w.logger.Warn("server: Serve is waiting for functions of Conn.Go that ignore the end of their context")
 }

@@ -199,11 +199,15 @@ type Limits struct {
 	// including those of connections not yet accepted, and written but unacknowledged bytes. Above
 	// three quarters of the limit, the connections of the peers that use the most memory get buffers of
 	// 32 KiB until their usage falls. At the limit, the buffers of Ringtail's TCP shrink to 4 KiB. Unread
-	// datagrams may take a further quarter of the limit on each core. Zero means 1 GiB. The limit is
-	// also the default for the buffers of each Server of package server, which are separate.
+	// datagrams may take a further quarter of the limit on each core. The limit is also the default
+	// for the buffers of each Server of package server, which are separate.
+	//
+	// Zero means a quarter of the process's memory limit, but at least 64 MiB and at most 1 GiB.
+	// The process's limit is the lower of Go's (GOMEMLIMIT) and the cgroup's when the host starts.
+	// In testing/synctest and in package sim, zero always means 1 GiB.
 	Memory int
 	// MemoryPerPeer is the same limit for all connections with one address or IPv6 /64, whichever
-	// side opened them. Zero means 256 MiB.
+	// side opened them. Zero means 256 MiB, but if Memory is zero too, at most half of its default.
 	MemoryPerPeer int
 	// Backlog limits the bytes that are queued for transmission while the device is full. The
 	// host's own data packets may exceed the limit by a quarter. Forwarded packets and pure ACKs

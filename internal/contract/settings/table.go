@@ -78,9 +78,11 @@ var Table = []Group{
 		{"max-conns-per-peer", "Limits.ConnsPerPeer", First,
 			"accept at most `N` TCP connections from one address or IPv6 /64 (default: 4096, and only near --max-conns)"},
 		{"max-memory", "Limits.Memory", Fixed,
-			"limit the buffers of all TCP connections to this many `bytes`, such as 512M; near the limit they shrink (default: 1G)"},
+			"limit the buffers of all TCP connections to this many `bytes`, such as 512M; near the limit they shrink " +
+				"(default: a quarter of GOMEMLIMIT or of the cgroup's limit, from 64M to 1G)"},
 		{"max-memory-per-peer", "Limits.MemoryPerPeer", Fixed,
-			"limit the buffers of the TCP connections with one address or IPv6 /64 to this many `bytes` (default: 256M)"},
+			"limit the buffers of the TCP connections with one address or IPv6 /64 to this many `bytes` " +
+				"(default: 256M, and without --max-memory at most half of its default)"},
 		{"max-time-wait", "Limits.TimeWait", Fixed, "keep at most `N` closed TCP connections in TIME-WAIT and FIN-WAIT-2 (default: 32768)"},
 		{"max-neighbors", "Limits.Neighbors", Fixed, "keep up to `N` reachable neighbours in the ARP and NDP cache of each core (default: 8192)"},
 	}},
