@@ -300,3 +300,39 @@ func TestBadRecordResetsAResponse(t *testing.T) {
 		r.expectReset(raw)
 	})
 }
+
+func TestPanicInGoResetsABegunResponse(t *testing.T) {
+	panics := func() { panic("in Go") }
+	for name, test := range map[string]struct {
+		header, body string
+		result       error // of the handler
+		fail         func()
+	}{
+		"body":          {"", "body", nil, panics},
+		"header":        {"header", "", nil, panics},
+		"last response": {"header", "body", io.EOF, panics},
+		"Goexit":        {"", "body", nil, runtime.Goexit},
+	} {
+		handler := func(c *server.Conn, in []byte) (int, error) {
+			io.WriteString(c, test.header)
+			c.Go(func(_ context.Context, w io.Writer) error {
+				io.WriteString(w, test.body)
+				time.Sleep(time.Second)
+				test.fail()
+				return nil
+			})
+			return len(in), test.result
+		}
+		t.Run(name, func(t *testing.T) {
+			forEachVersion(t, func(t *testing.T, version uint16) {
+				r := start(t, &server.Server{Handler: handler}, ringtail.Config{}, version)
+				c := r.dial("a")
+				r.expect(c, test.header+test.body)
+				r.expectReset(c)
+				if err := <-r.closed; err == nil {
+					t.Error("OnClose got no error")
+				}
+			})
+		})
+	}
+}

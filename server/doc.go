@@ -51,9 +51,10 @@
 // meanwhile. After the client's EOF, the host delivers what TCP has taken, and OnClose does not wait
 // for that.
 //
-// A response that a limit, a timeout or [Conn.Abort] cuts off ends with a reset, and OnClose gets
-// the reason. So a client can tell a whole response from a part. An idle client that has received
-// all responses gets EOF, and so does a client whose incomplete request meets a limit.
+// A response that a limit, a timeout, [Conn.Abort] or a panic inside [Conn.Go] cuts off ends with a
+// reset, and OnClose gets the reason. So a client can tell a whole response from a part. An idle
+// client that has received all responses gets EOF, and so does a client whose incomplete request
+// meets a limit.
 //
 // # Overload
 //

@@ -194,6 +194,7 @@ func (c *Conn) call(f func(*Conn, []byte) (int, error), in []byte) int {
 	}
 	if c.job != nil {
 		c.loop.memory.poison(c.loop.scratch) // the job must not read it
+		c.job.hasWritten = c.out.len() > written
 		c.startJob()
 	}
 	return n
