@@ -8,8 +8,11 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/served"
 )
 
-// This file decides who may take memory, and who waits. A core's share of MaxBufferedBytes is used
-// as follows:
+// This file decides who may take memory, and who waits.
+//
+// While all buffers of a core take less than half of its share of MaxBufferedBytes, no connection
+// is closed, and only long requests may wait. A stalled request loses only its grant then. Apart
+// from that, the share is used as follows:
 //
 //   - A Write cannot wait, so the service is called only while a quarter is free. That wait always
 //     ends, because each response is either sent or closed as stalled. A client whose last response
@@ -26,8 +29,8 @@ const (
 	// shortBytes is the size up to which a request or a response is short. It is also the size of
 	// a pop, except in a bulk transfer.
 	shortBytes = 4 << 10
-	// mediumBytes is the size up to which a request is medium. Such requests share mediumPool on
-	// each core.
+	// mediumBytes is the size up to which a request is medium. Above half of a core's share, such
+	// requests grow only within mediumPool.
 	mediumBytes = 28 << 10
 	mediumPool  = 32 << 20
 	// bulkBytes is the size of a buffer in a bulk transfer, and of a piece of a long response.
@@ -111,6 +114,8 @@ func (a *admission) isWaiting(c *Conn) bool {
 	return false
 }
 
+func (a *admission) isWaitingToRead(c *Conn) bool { return a.begunReads.has(c) || a.newReads.has(c) }
+
 func (a *admission) stopWaiting(c *Conn) {
 	if !a.hasWaiters() {
 		return
@@ -122,6 +127,11 @@ func (a *admission) stopWaiting(c *Conn) {
 
 func (a *admission) begunReserve() int { return a.reserve / 2 }
 func (a *admission) shortReserve() int { return a.reserve / 4 * 3 }
+
+// promiseThreshold returns the size of all buffers at which promises begin. Earlier promises would
+// let small uploads wait for memory that is never used. Later promises would leave too little of
+// the pool for the begun requests to finish.
+func (a *admission) promiseThreshold() int { return a.pool / 4 * 3 }
 
 // isShortOfMemory reports whether pops have to be short.
 func (l *loop) isShortOfMemory() bool {
@@ -276,11 +286,15 @@ func (l *loop) admitSome() {
 			a.last = q
 			q.alternate()
 		}
-		if q != &a.stalled {
+		switch {
+		case q != &a.stalled:
 			a.resumed = c
 			c.advance()
 			a.resumed = nil
-		} else if c.isStalled() && c.holdsScarceMemory() { // otherwise the next sweep lists it again
+		case !c.isStalled(): // it has made progress since the sweep
+		case l.memory.isBelowHalf(0):
+			c.revokeGrant()
+		case c.holdsScarceMemory(): // otherwise the next sweep lists it again
 			c.closeStalled()
 		}
 	}

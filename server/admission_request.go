@@ -37,7 +37,12 @@ func (c *Conn) inputSize() int {
 
 // isMedium reports whether the request may grow without the pool of the long requests.
 func (c *Conn) isMedium() bool {
-	return c.in.len() < mediumBytes && c.in.account != longRequests && c.loop.hasMediumRoom()
+	if c.in.len() >= mediumBytes {
+		return false
+	}
+	l := c.loop
+	growth := c.inputSize() - cap(c.in.data)
+	return l.memory.isBelowHalf(growth) || c.in.account != longRequests && l.hasMediumRoom()
 }
 
 // hasMediumRoom reports whether the largest buffer of a medium request fits, which is that of TLS.
@@ -54,8 +59,11 @@ func (c *Conn) claim() (n int, isFree bool) {
 	if c.inputGrowth() <= c.grant.promised {
 		return 0, true
 	}
-	usual := bufferSize(min(a.usualSize, a.pool/4) + 1)
-	n = max(c.inputSize(), usual) - c.in.counted() - c.grant.promised
+	size := c.inputSize()
+	if m.total()+c.inputGrowth() >= a.promiseThreshold() {
+		size = max(size, bufferSize(min(a.usualSize, a.pool/4)+1))
+	}
+	n = size - c.in.counted() - c.grant.promised
 	return n, m.used[longRequests]+a.promised+n <= a.pool
 }
 
@@ -71,8 +79,10 @@ func (c *Conn) mayGrowInput() bool {
 	}
 	a, m := &c.loop.admission, &c.loop.memory
 	_, isFree := c.claim()
-	// Jobs keep their complete requests, which must not pile up beyond the pool.
-	mayFinish := a.finishers > 0 && m.used[longRequests] <= a.pool+a.pool/8
+	// Jobs keep their complete requests, which must not pile up beyond the pool. Below half
+	// of the share, no close would make room.
+	used := m.used[longRequests]
+	mayFinish := a.finishers > 0 && (used <= a.pool+a.pool/8 || used < m.limit/2)
 	reserve := a.reserve
 	if c.in.account == longRequests {
 		reserve = min(reserve, a.begunReserve()+c.inputGrowth())
@@ -86,6 +96,8 @@ func (c *Conn) growInput() bool {
 	a := &l.admission
 	if c.isMedium() {
 		a.newReads.remove(c)
+		a.begunReads.remove(c) // it may have counted as long while memory was scarce
+		c.releaseGrant()
 		l.memory.resize(&c.in, c.inputSize(), mediumRequests)
 		return true
 	}
@@ -127,10 +139,26 @@ func (c *Conn) endRequest() {
 	if c.in.account == longRequests {
 		a.usualSize += (c.in.len() - a.usualSize) / 4
 	}
+	c.releaseGrant()
+}
+
+// releaseGrant gives back the request's promise, and its place among the finishers.
+func (c *Conn) releaseGrant() {
 	c.addPromise(-c.grant.promised)
 	if c.grant.isFinisher {
 		c.grant.isFinisher = false
-		a.finishers++
+		c.loop.admission.finishers++
+	}
+}
+
+// revokeGrant keeps a stalled request that stays open from holding up the others. A finisher keeps
+// its place while its buffer does not fit beside the promises. Otherwise the waiting requests could
+// come to hold so much that none of them may finish.
+func (c *Conn) revokeGrant() {
+	a, m := &c.loop.admission, &c.loop.memory
+	c.addPromise(-c.grant.promised)
+	if m.used[longRequests]+a.promised < m.limit/2 {
+		c.releaseGrant()
 	}
 }
 

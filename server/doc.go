@@ -61,13 +61,17 @@
 // A client that does not read slows only itself, because Handler is not called for it. So a client
 // that writes a long pipeline of requests before it reads hangs once the buffers of TCP are full.
 //
-// MaxBufferedBytes, by default 1 GiB, bounds the unsent responses and the long requests of all
-// clients together. The host's Limits bound what one address can take.
+// MaxBufferedBytes bounds the unsent responses and the long requests of all clients together. The
+// host's Limits bound what one address can take.
 //
-// At that limit the server closes the stalled clients that hold the memory. A client is stalled if
-// the server has waited three seconds for it, and it has moved less than 2 KiB a second meanwhile.
-// If that is not enough, requests wait, and the oldest and the newest take turns. Requests of up to
-// 28 KiB do not wait for uploads, while the memory that is listed below for them lasts.
+// While the buffers of a core, with the growth that is asked for, take less than half of its share,
+// that limit closes no client, and no request of up to 28 KiB waits. Such a request that was already
+// waiting continues within a second. A longer request may wait for uploads that have begun.
+//
+// When memory runs short above that half, the server closes the stalled clients that hold it. A
+// client is stalled if the server has waited three seconds for it, and it has moved less than 2 KiB
+// a second meanwhile. If that is not enough, requests wait, and the oldest and the newest take
+// turns. Requests of up to 28 KiB do not wait for uploads, while their own memory lasts.
 //
 // The server cannot know the size of a response in advance. So even a health check waits, unless
 // the last response on its connection was short. Give health checks a Server of their own, as an
@@ -91,8 +95,9 @@
 // This memory does not count towards MaxBufferedBytes:
 //
 //   - The buffers of TCP, which the host's Limits.Memory bounds.
-//   - Up to 32 MiB on each core for requests of 4 to 28 KiB, and for the beginnings of longer ones.
-//     That is enough for 1,000 of them, or 500 with TLS. Further ones wait like uploads.
+//   - Requests of 4 to 28 KiB, and the beginnings of longer ones. They may always take 32 MiB on
+//     each core, which is enough for 1,000 of them, or 500 with TLS. They get more only while all
+//     buffers take less than half of the share. Further ones wait like uploads.
 //   - The last read of a connection that waits for memory or for Conn.Go. It takes up to 8 KiB, or
 //     32 KiB with TLS. If the read began before memory ran short and soon after a long one, it may
 //     take 128 KiB.

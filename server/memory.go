@@ -43,6 +43,9 @@ func (m *memory) total() int {
 	return m.used[lastReads] + m.used[mediumRequests] + m.used[longRequests] + m.used[responses]
 }
 
+// isBelowHalf reports whether all buffers, and n more bytes, take less than half of the limit.
+func (m *memory) isBelowHalf(n int) bool { return m.total()+n < m.limit/2 }
+
 // append adds p to b. If b has to grow, it is charged to a.
 func (m *memory) append(b *buffer, p []byte, a account) {
 	switch size := b.len() + len(p); {

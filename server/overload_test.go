@@ -86,7 +86,7 @@ func (w *crowd) checkMemory(c *server.Conn, mediumPool int) {
 	if counted, uncounted := c.CoreMemory(); counted > crowdShare || uncounted > 128<<10 {
 		w.Errorf("the buffers have %d bytes, and a last read has %d", counted, uncounted)
 	}
-	if n := c.MediumMemory(); n > mediumPool {
+	if n := c.MediumMemory(); n > max(mediumPool, crowdShare/2) {
 		w.Errorf("the medium requests have %d bytes", n)
 	}
 }

@@ -90,7 +90,7 @@ func (c *Conn) checkStall() {
 	} else {
 		stalled.remove(c)
 	}
-	if c.loop.admission.newReads.has(c) && c.isMedium() {
+	if c.loop.admission.isWaitingToRead(c) && c.isMedium() {
 		c.advance() // there is room for it again, although the uploads around it still wait
 	}
 }

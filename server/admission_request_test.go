@@ -1,0 +1,50 @@
+package server
+
+import "testing"
+
+const testShare = 64 << 20
+
+func newLoopWithoutHost() *loop {
+	return newLoop(&service{maxRequestBytes: defaultMaxRequestBytes}, nil, testShare)
+}
+
+// newFinisher returns a connection whose request fills a buffer of size bytes, and counts as long.
+func newFinisher(l *loop, size int) *Conn {
+	c := &Conn{connState: new(connState), loop: l}
+	l.memory.append(&c.in, make([]byte, size), longRequests)
+	c.grant.isFinisher = true
+	l.admission.finishers--
+	return c
+}
+
+func TestRequestBecomesMediumAgainBelowHalf(t *testing.T) {
+	const size = 8 << 10
+	l := newLoopWithoutHost()
+	c := newFinisher(l, size)
+	l.admission.begunReads.add(c)
+	l.memory.used[responses] = testShare/2 - 2*size
+	if c.isMedium() {
+		t.Error("the request is medium, although its growth reaches the half")
+	}
+	l.memory.used[responses]--
+	if !c.growInput() || c.in.account != mediumRequests || c.grant.isFinisher || l.admission.hasWaiters() {
+		t.Errorf("the request has account %d and %+v, and %d are waiting", c.in.account, c.grant, l.admission.countWaiters())
+	}
+}
+
+func TestStalledFinisherKeepsItsPlaceBesidePromises(t *testing.T) {
+	const size = 1 << 20
+	l := newLoopWithoutHost()
+	c := newFinisher(l, size)
+	l.admission.promised = testShare/2 - size
+	c.addPromise(size)
+	c.revokeGrant()
+	if c.grant != (grant{isFinisher: true}) {
+		t.Errorf("the grant is %+v in a full pool", c.grant)
+	}
+	l.admission.promised--
+	c.revokeGrant()
+	if c.grant != (grant{}) {
+		t.Errorf("the grant is %+v, although the buffer fits", c.grant)
+	}
+}
