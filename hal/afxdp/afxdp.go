@@ -45,7 +45,10 @@
 // sender, packets are queued in the ring until the device is full. Every dropped packet is counted.
 //
 // AF_XDP cannot carry GSO packets. With gso=on, the device transmits through packet sockets, which
-// can; see [Config.GSO].
+// can; see [Config.GSO]. A spec without the key gso does so too, with GSO for TCP only. It keeps the
+// transmit ring with copy=zero, if XPS could reorder packets, if the interface has a configured qdisc,
+// a tcx egress program or an nftables egress chain, or if a check or a packet socket fails. The device
+// chooses once, when it is opened. gso=off always keeps the ring.
 //
 // Senders on the same machine leave checksums partial, and a veth pair does not complete them. By
 // default, packets with partial checksums are accepted only on veth pairs (trust-checksum=). The
@@ -73,7 +76,7 @@
 //     below them.
 //   - With VLAN offload, XDP cannot see a frame's tag, and the host treats the frame as untagged. Turn
 //     off txvlan on the peer of a veth, or rxvlan on a NIC.
-//   - With gso=on, short packets pass the packet socket too. Otherwise they would overtake the GSO
+//   - With GSO, short packets pass the packet socket too. Otherwise they would overtake the GSO
 //     packets that wait in a qdisc.
 //   - With several queues, the device predicts the queue of each segment from the RSS settings that the
 //     NIC has at the start. "ethtool -L" and the key queues= set the number of queues.
@@ -173,6 +176,8 @@ type Config struct {
 	// take the same path, so that they cannot overtake a GSO packet. They pass the interface's queueing discipline, and
 	// tcpdump shows them. Packets are still received through AF_XDP.
 	//
+	// Unlike a spec, Open never turns GSO on by itself.
+	//
 	// Open refuses GSO with Copy "zero". If the interface chooses its transmit queue by the sender's
 	// CPU (XPS), packets may be sent out of order, and [hal.Info.Warning] names the remedy.
 	GSO bool
@@ -184,6 +189,7 @@ type Config struct {
 	// Force opens an interface even if it carries the default route.
 	Force bool
 
+	choosesGSO bool // the spec lacks the key gso; see checkGSO
 	sharesAddr bool // the spec has addr=kernel
 }
 
@@ -206,7 +212,7 @@ func init() {
 			key("queues", "number of queues to use, starting at the first, or all (default)", checkQueues),
 			hal.EnumKey("mode", "XDP mode: auto (default), native (in the NIC's driver) or generic", modes...),
 			hal.EnumKey("copy", "zero for zero-copy mode if the NIC supports it; copy or auto (default) for copy mode", copyings...),
-			hal.BoolKey("gso", "send through a packet socket, which supports GSO: for bulk transfers in copy mode"),
+			hal.BoolKey("gso", "send through a packet socket, which supports GSO (default: for TCP, where that is safe)"),
 			speckey.UDPGSO,
 			key("wait", "how to wait for packets: poll, coalesce[:TIME], spin or busy-poll", func(v string) error { _, err := parseWait(v); return err }),
 			key("frames", "number of packet buffers for each queue, a power of two", checkFrames),
@@ -249,6 +255,7 @@ func fromSpec(s hal.Spec) Config {
 		GSO:           s.Bool("gso", false),
 		NoUDPGSO:      !s.Bool("udp-gso", true),
 		Force:         s.Bool("force", false),
+		choosesGSO:    s.Text("gso", "") == "",
 		sharesAddr:    speckey.SharesAddr(s),
 	}
 }

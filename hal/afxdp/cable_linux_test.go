@@ -2,6 +2,7 @@ package afxdp
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 
@@ -58,9 +59,16 @@ var available = sync.OnceValue(func() error {
 	return probe()
 })
 
-// open opens the near end of a cable with the keys of a spec.
+// open opens the near end of a cable with the keys of a spec. Unless they include gso, the device
+// sends through the transmit ring, which most tests of this package are about.
 func (c cable) open(t testing.TB, keys string) hal.Device {
 	t.Helper()
+	switch {
+	case keys == "":
+		keys = "?gso=off"
+	case !strings.Contains(keys, "gso="):
+		keys += "&gso=off"
+	}
 	dev, err := c.tryOpen(keys)
 	if err != nil {
 		t.Fatal(err)

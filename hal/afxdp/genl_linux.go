@@ -45,7 +45,12 @@ func genlRequest(family int, command uint8, about *nl.RtAttr) map[uint16][]byte 
 	if err != nil || len(msgs) == 0 || len(msgs[0]) < nl.SizeofGenlmsg {
 		return nil
 	}
-	attrs, err := nl.ParseRouteAttr(msgs[0][nl.SizeofGenlmsg:])
+	return attributes(msgs[0][nl.SizeofGenlmsg:])
+}
+
+// attributes returns the values of netlink attributes by their types, or nil if b is malformed.
+func attributes(b []byte) map[uint16][]byte {
+	attrs, err := nl.ParseRouteAttr(b)
 	if err != nil {
 		return nil
 	}

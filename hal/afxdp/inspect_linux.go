@@ -37,7 +37,7 @@ func inspect(s hal.Spec) (facts []hal.Fact, err error) {
 		}
 		defer i.nl.Close()
 		by, _ := c.filter() // macFinding reports the error
-		for _, f := range append(i.findings(c, i.routeFinding(c.Force)), kernelFinding(by)) {
+		for _, f := range append(i.findings(c, i.routeFinding(c.Force)), i.gsoFinding(c), kernelFinding(by)) {
 			fact := hal.Fact{Name: f.name, Value: f.value, Warning: f.warning}
 			if f.err != nil {
 				fact.Problem = f.err.Error()
@@ -63,7 +63,6 @@ func (i *iface) findings(c Config, route finding) []finding {
 		{name: "kernel driver", value: i.driver},
 		i.nativeFinding(c.Mode),
 		i.zeroCopyFinding(c.Copy),
-		i.gsoFinding(c.GSO),
 		i.queuesFinding(c.Queues),
 		{name: "most queues", value: fmt.Sprintf("%d (ethtool -L %s sets their number; the key queues= uses fewer)", i.mostQueues, i.name)},
 		i.mtuFinding(),
@@ -182,18 +181,15 @@ func (i *iface) zeroCopyFinding(copying string) finding {
 	return f
 }
 
-// gsoFinding reports whether the packet socket of gso=on would keep the packets of a connection in
-// order. Without gso=on they always stay in order, because each AF_XDP socket has a fixed queue.
-func (i *iface) gsoFinding(gso bool) finding {
-	f := finding{name: "GSO", value: "possible (gso=on)"}
-	order := afpacket.CheckOrder(i.link)
-	if order.Warning != "" {
-		f.value += ", but then the packet order is " + order.Value
+// gsoFinding reports whether the device would send GSO packets, or else why not.
+func (i *iface) gsoFinding(c Config) finding {
+	if err := i.checkGSO(c); err != nil {
+		return finding{name: "GSO", value: "not chosen: " + err.Error()}
 	}
-	if gso {
-		f.warning = order.Warning
+	if c.choosesGSO {
+		return finding{name: "GSO", value: "on for TCP (UDP needs gso=on)"}
 	}
-	return f
+	return finding{name: "GSO", value: "on", warning: afpacket.CheckOrder(i.link).Warning}
 }
 
 func (i *iface) queuesFinding(want int) finding {

@@ -85,12 +85,12 @@ func TestLockedMemory(t *testing.T) {
 	usual := releaseTimeout
 	defer func() { releaseTimeout = usual }()
 	releaseTimeout = time.Minute // a busy kernel frees memory late
-	open(one, 8192, "?frames=256", "native, copy.", "512 KiB, of at most 8192").Close()
+	open(one, 8192, "?frames=256", "native, copy, gso.", "512 KiB, of at most 8192").Close()
 	// Each of these needs memory that the device before it has just given up.
 	open(one, 8192, "", "4096 frames to fit ulimit -l.", "4096 frames fit").Close()
 	open(two, 8192, "", "2048 frames to fit", "2048 frames fit").Close()
 	// Another device has a part of the memory.
-	open(one, 8192, "?frames=1024", "native, copy.", "2048 KiB")
+	open(one, 8192, "?frames=1024", "native, copy, gso.", "2048 KiB")
 	releaseTimeout = usual // the next one waits in vain
 	open(two, 8192, "", "1024 frames to fit", "8192 KiB")
 }

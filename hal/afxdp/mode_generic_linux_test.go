@@ -46,7 +46,7 @@ func TestCompleteChecksumToCard(t *testing.T) {
 	c.near.Run("ip", "link", "add", "m0", "link", "veth0", "type", "macvlan", "mode", "bridge")
 	c.near.Run("ip", "link", "set", "m0", "up")
 	var dev hal.Device
-	if err := c.near.Do(func() (err error) { dev, err = hal.Open("afxdp:m0?mode=generic"); return err }); err != nil {
+	if err := c.near.Do(func() (err error) { dev, err = hal.Open("afxdp:m0?mode=generic&gso=off"); return err }); err != nil {
 		t.Fatal(err)
 	}
 	defer dev.Close()

@@ -1,12 +1,14 @@
 package afxdp
 
 import (
+	"golang.org/x/sys/unix"
+
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
-// gsoQueue is the transmit queue with Config.GSO, and of a [detour]: a packet socket that follows the state of the device.
+// gsoQueue is the transmit queue with GSO, and of a [detour]: a packet socket that follows the state of the device.
 //
 // Short packets do not take the transmit ring either. The ring bypasses the interface's queueing discipline and has a
 // fixed queue of the NIC, so its packets would overtake those of the socket. Waiting until the socket's packets have left
@@ -16,13 +18,28 @@ type gsoQueue struct {
 	device *common
 }
 
-// openGSOQueue has to be called in the namespace of the interface.
-func openGSOQueue(device *common, index int) (*gsoQueue, error) {
-	fd, err := afpacket.OpenSender(index)
-	if err != nil {
-		return nil, err
+// startGSO gives each queue a packet socket on the interface with an index. If it fails, the device is
+// unchanged. It has to be called in the namespace of the interface.
+func (d *device) startGSO(c Config, index int) error {
+	var fds []int
+	for range d.queues {
+		fd, err := afpacket.OpenSender(index)
+		if err != nil {
+			for _, opened := range fds {
+				unix.Close(opened)
+			}
+			return err
+		}
+		fds = append(fds, fd)
 	}
-	return newGSOQueue(device, fd), nil
+	d.offload, d.gsoMax = afpacket.Offloads(), devqueue.GSOMax
+	if c.NoUDPGSO || c.choosesGSO { // some kernels and NICs corrupt UDP GSO packets
+		d.offload &^= hal.USO
+	}
+	for k, q := range d.queues {
+		q.gso = newGSOQueue(&d.common, fds[k])
+	}
+	return nil
 }
 
 // newGSOQueue returns a queue that owns the packet socket fd.

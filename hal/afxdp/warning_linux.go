@@ -70,7 +70,7 @@ func (d *device) bulkWarning() string {
 		return ""
 	}
 	return fmt.Sprintf("the host sends bulk data on interface %s without GSO, which can be several times slower: "+
-		"add gso=on, or use packet:%[1]s", d.name)
+		"add gso=on, or use packet:%[1]s (GSO was not chosen: %v)", d.name, d.whyNoGSO)
 }
 
 // genericWarning returns the warning about the fallback to generic mode.

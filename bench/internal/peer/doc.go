@@ -119,6 +119,7 @@ var Base = []Peer{
 	{Name: "ours-packet-shared", Net: true, Kernel: true, Cable: Veth, Offloads: true, Words: []string{"net", "packet:{if}", "kernel"}},
 	{Name: "ours-afxdp", Cable: Veth, Offloads: true, Words: []string{"queue", "afxdp:{if}", "{addr}"}},
 	{Name: "ours-afxdp-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}", "{addr}"}},
+	{Name: "ours-afxdp-ring-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}?gso=off", "{addr}"}},
 	{Name: "ours-afxdp-gso", Cable: Veth, Offloads: true, Words: []string{"queue", "afxdp:{if}?gso=on", "{addr}"}},
 	{Name: "ours-afxdp-gso-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}?gso=on", "{addr}"}},
 	{Name: "ours-tap-net", Net: true, Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}"}},

@@ -36,8 +36,8 @@ var wires = []wire{
 	tapWire,
 	{driver: "packet", mode: "vnet"},
 	{driver: "packet", keys: "ring=on", mode: "vnet, ring", variant: true},
-	{driver: "afxdp", mode: "native, copy"},
-	{driver: "afxdp", keys: "queues=all", mode: "native, copy", queues: 2, variant: true},
+	{driver: "afxdp", mode: "native, copy, gso"},
+	{driver: "afxdp", keys: "gso=off", mode: "native, copy", queues: 2, variant: true},
 }
 
 func (w wire) String() string {

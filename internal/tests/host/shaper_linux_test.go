@@ -26,8 +26,8 @@ func TestShapedPeerStallsNoOther(t *testing.T) {
 	}{
 		{"packet", "packet", "", false},
 		{"packet with a class", "packet", "", true},
-		{"afxdp", "afxdp", "", false},
-		{"afxdp with GSO", "afxdp", "?gso=on", false},
+		{"afxdp", "afxdp", "?gso=off", false},
+		{"afxdp with GSO", "afxdp", "", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
