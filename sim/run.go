@@ -240,6 +240,7 @@ func report(t *testing.T, w *World) string {
 		b.WriteString(w.test.run.SaveOutput(t, output))
 	}
 	if w.test.preempts && w.realism < 2 {
+		runner.NoteUnlistedPreemptions()
 		b.WriteString(runner.UnlistedPreemptions + "\n")
 	}
 	b.WriteString(w.reportSharing())

@@ -32,7 +32,7 @@ func Plan(names []string) ([]string, error) {
 
 // announce records that the package has begun, and that its tests have not run yet.
 func announce(names []string) {
-	lines := []summaryLine{{Outcome: "begun"}}
+	lines := []summaryLine{{Outcome: outcomeBegun}}
 	if Realism() < bestRealism && resultsFile == "" {
 		fmt.Fprintln(os.Stderr, "sim:", recommendation)
 	} else if Realism() < bestRealism {
@@ -41,7 +41,7 @@ func announce(names []string) {
 	for _, name := range names {
 		if isSelected(name) && name != Together {
 			notRun[name] = true
-			lines = append(lines, summaryLine{Test: name, Outcome: "not run"})
+			lines = append(lines, summaryLine{Test: name, Outcome: outcomeNotRun})
 		}
 	}
 	if err := record(lines...); err != nil {

@@ -40,35 +40,60 @@ func SurveyExisting(t *testing.T) {
 // record adds the result to the summary. An added Together is no test of the user's, so it is there only with a finding.
 func (r Result) record() error {
 	outcome, text := r.summary()
-	if r.Test == Together && together.isAdded && (outcome == "passed" || len(together.passed) < 2) {
+	if r.Test == Together && together.isAdded && (outcome == outcomePassed || len(together.passed) < 2) {
 		return nil
 	}
 	return record(summaryLine{Test: r.Test, Outcome: outcome, Text: text, Findings: r.findings(outcome), Advice: r.advice})
 }
 
+// An outcome is what has become of a test, or the section of the summary that lists a finding.
+// The command that reads the values may be of another release, so they must not change.
+type outcome string
+
+const (
+	outcomeBegun         outcome = "begun"   // of a package, before its tests
+	outcomeNotRun        outcome = "not run" // a later line replaces it
+	outcomePassed        outcome = "passed"
+	outcomeNoted         outcome = "passed with notes"
+	outcomeSlow          outcome = "need a slow machine"
+	outcomeSkipped       outcome = "skipped"
+	outcomePartlySkipped outcome = "partly skipped"
+	outcomeIncomplete    outcome = "incomplete"
+	outcomeFailed        outcome = "failed" // with the only seed
+	outcomeAlwaysFails   outcome = "always fail"
+	outcomeFlaky         outcome = "flaky"
+	outcomeCrash         outcome = "crash" // of a finding only
+	outcomeLeak          outcome = "leak"  // of a finding only
+)
+
 // A summaryLine is a line of resultsFile. The type testResult of the command describes it.
 type summaryLine struct {
-	Dir, Test, Outcome, Text string
-	Findings                 []finding
-	Advice                   []string
+	Dir, Test string
+	Outcome   outcome
+	Text      string
+	Findings  []finding
+	Advice    []string
 }
 
 // A finding is a part of a test's text, for one section of the summary.
-type finding struct{ Section, Text string }
+type finding struct {
+	Section outcome
+	Text    string
+}
 
 // findings divides the text of a test with failures among the sections of the summary.
-func (r Result) findings(outcome string) (all []finding) {
+func (r Result) findings(ofTest outcome) (all []finding) {
 	for _, f := range slices.Concat(r.Failures, r.Slow) {
-		section := outcome
+		section := ofTest
 		switch {
 		case f.constantLeak:
-			section = "leak"
+			section = outcomeLeak
 		case f.Signature.isCrash(), f.Signature.isLeak() && (f.slow || r.Seeds() > 1):
 			// A leak is listed with the crashes unless it may be a constant leak, which a single
 			// seed cannot rule out.
-			section = "crash"
+			section = outcomeCrash
 		case f.slow:
-			section = "need a slow machine"
+			section = outcomeSlow
 		}
 		all = append(all, finding{section, f.Text(r.Seeds())})
 	}
@@ -77,7 +102,7 @@ func (r Result) findings(outcome string) (all []finding) {
 	}
 	all[len(all)-1].Text += r.skipText()
 	if r.Problem != "" {
-		all = append(all, finding{"incomplete", r.Problem})
+		all = append(all, finding{outcomeIncomplete, r.Problem})
 	}
 	return all
 }
@@ -111,30 +136,31 @@ func record(lines ...summaryLine) error {
 }
 
 // summary returns what has become of the test, and the details that the summary shows.
-func (r Result) summary() (outcome, text string) {
+func (r Result) summary() (outcome, string) {
+	text := ""
 	for _, f := range slices.Concat(r.Failures, r.Slow) {
 		text += f.Text(r.Seeds())
 	}
 	text += r.skipText()
 	switch {
 	case r.isFlaky():
-		return "flaky", text
+		return outcomeFlaky, text
 	case r.AlwaysFails():
-		return "always fail", text
+		return outcomeAlwaysFails, text
 	case len(r.Failures) > 0:
-		return "failed", text
+		return outcomeFailed, text
 	case r.Problem != "":
-		return "incomplete", r.Problem
+		return outcomeIncomplete, r.Problem
 	case len(r.Slow) > 0:
-		return "need a slow machine", text
+		return outcomeSlow, text
 	case r.Passed == 0:
-		return "skipped", text
+		return outcomeSkipped, text
 	case r.Skipped > 0:
-		return "partly skipped", text
+		return outcomePartlySkipped, text
 	case len(r.Notes) > 0 && r.Test != Together: // the notes of Together repeat those of the other tests
-		return "passed with notes", strings.Join(r.Notes, "\n")
+		return outcomeNoted, strings.Join(r.Notes, "\n")
 	}
-	return "passed", ""
+	return outcomePassed, ""
 }
 
 // subtests has the results of a test's subtests over all seeds. A failure outweighs a pass, and a pass outweighs a skip.

@@ -104,7 +104,7 @@ func surveyTogether(t *testing.T) Result {
 
 // hintAtOrder adds a line to the cause of a failure without decisions, if the test passes after the earlier tests.
 func (r *Result) hintAtOrder(t *testing.T) {
-	if r.Passed > 0 || r.alwaysLeaks() || len(r.Failures) == 0 || r.Failures[0].Cause[0] != noDecision || len(together.passed) == 0 {
+	if r.Passed > 0 || r.alwaysLeaks() || len(r.Failures) == 0 || !r.Failures[0].needsNoFault || len(together.passed) == 0 {
 		return
 	}
 	f := &r.Failures[0]

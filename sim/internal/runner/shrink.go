@@ -30,6 +30,8 @@ type shrinker struct {
 	longest  time.Duration
 	shortest []decision.Decision // the shortest list with which the test failed so far
 	hosts    hostSeeds           // of the last run that has failed without decisions
+
+	hasUnlisted bool // see NoteUnlistedPreemptions
 }
 
 func newShrinker(t *testing.T, file string, l *decision.List) *shrinker {
@@ -56,7 +58,7 @@ func Shrink(t *testing.T, l *decision.List) {
 		t.Errorf("sim: the following decisions do not reproduce the failure when they are matched by frame number, although they should")
 	}
 	text := s.result(shrunk) + finishPage() + causes(shrunk.Decisions)
-	if len(shrunk.Decisions) == 0 && strings.Contains(output, UnlistedPreemptions) {
+	if len(shrunk.Decisions) == 0 && s.hasUnlisted {
 		text += "\n" + UnlistedPreemptions
 	}
 	if len(shrunk.Decisions) == 0 && s.hosts.hasFaults {
@@ -212,6 +214,7 @@ func (s *shrinker) run(ds []decision.Decision, variable string) (left []decision
 	begin := time.Now()
 	c := runChild(s.t.Context(), s.t, s.list.Seed, variable, s.limit(),
 		"-sim.replay="+name, "-sim.dir="+out, "-sim.record="+filepath.Join(out, matchedFile))
+	s.hasUnlisted = s.hasUnlisted || c.last.hasUnlisted
 	s.longest = max(s.longest, time.Since(begin))
 	if s.firstRun == 0 {
 		s.firstRun = s.longest

@@ -215,13 +215,13 @@ func (y *tally) result(t *testing.T, passed int) Result {
 		default:
 			g.Cause = []string{fmt.Sprintf("not searched: only the %d most frequent failures are shrunk", maxExplained)}
 		}
-		if g.noServer != "" && (lacksServer || !canPass && g.Cause[0] == noDecision) {
+		if g.noServer != "" && (lacksServer || !canPass && g.needsNoFault) {
 			lacksServer = true
 			r.Skipped += g.Seeds
 			r.Reason = cmp.Or(r.Reason, g.noServer)
 			continue
 		}
-		if All() && canPass && !g.constantLeak && g.Cause[0] == noDecision {
+		if All() && canPass && !g.constantLeak && g.needsNoFault {
 			g.Cause = append(g.Cause, otherChoices)
 		}
 		if g.slow {
@@ -312,7 +312,7 @@ func (g *failureGroup) shrink(s *shrinker, until time.Time) {
 	s.onFewer = func(n int) {
 		showProgress(s.t, "shrinking seed %d: run %d, %s left", g.Seed, s.runs, plural(n, "decision"))
 	}
-	matched, output := s.start()
+	matched, _ := s.start()
 	if s.want == "" {
 		g.Cause = []string{"unknown: the test passed when its decisions were replayed from " + s.file}
 		return
@@ -331,8 +331,9 @@ func (g *failureGroup) shrink(s *shrinker, until time.Time) {
 		return
 	}
 	if len(shrunk.Decisions) == 0 {
+		g.needsNoFault = true
 		g.Cause = []string{noDecision}
-		if strings.Contains(output, UnlistedPreemptions) {
+		if s.hasUnlisted {
 			g.Cause = append(g.Cause, UnlistedPreemptions)
 		}
 		return
