@@ -67,8 +67,13 @@ func (w *World) startPage(t *testing.T) {
 // pageRun returns the data of a world's page, without the test's output. The event loop has ended, or
 // does not run meanwhile.
 func (w *World) pageRun(t *testing.T, failed bool) page.Run {
-	r := page.Run{Test: t.Name(), Seed: w.seed, Failed: failed,
-		Command: runner.RepeatCommand(t, w.seed), Identity: fmt.Sprintf("%s (%s)", w.trace.identity(), runner.Versions())}
+	r := page.Run{Test: t.Name(), Seed: w.seed, Failed: failed, Command: runner.RepeatCommand(t, w.seed)}
+	if w.test.own.hasHost() {
+		r.Note = "This page has no frames: " + runner.UsePcap + "."
+		r.Decisions = decisionLines(w.decisions, page.AtEnd)
+		return r
+	}
+	r.Identity = fmt.Sprintf("%s (%s)", w.trace.identity(), runner.Versions())
 	if tail := w.trace.tail; tail.Dropped() > 0 {
 		r.Note = fmt.Sprintf("The capture was too long to be kept: a part before %v is missing here.", time.Duration(tail.Items[0].when))
 	}

@@ -45,6 +45,7 @@ func runTestBinary(w *World, idleWorkers idlePlaces) {
 	w.SetRealism(runner.Realism())
 	w.IgnoreGoroutines("") // as when a test binary exits
 	b := &testBinary{w: w, idleWorkers: idleWorkers}
+	defer os.Setenv("TMPDIR", os.TempDir()) // the report needs temporary files after cleanUp
 	b.makeTempDir()
 	b.container = &process.Container{
 		TempDir: b.tempDir.Path, Refused: b.skip, Panicked: b.notePanic, Bubble: b.beginBubble,

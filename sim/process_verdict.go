@@ -95,6 +95,7 @@ func (b *testBinary) failBubble(text string) {
 	failure := waitingTest(members) + text
 	runner.FailSeed(failure)
 	fmt.Fprintf(os.Stderr, "    %s\n\n%s\n\n", failure, strings.Join(members, "\n\n"))
+	b.w.test.page.abort(failure)
 	b.cleanUp()
 	os.Exit(1)
 }

@@ -216,7 +216,11 @@ func (w *World) reportEnd(t *testing.T) {
 		w.test.run.TryAlone(t)
 		text := report(t, w)
 		if w.test.page != nil {
-			text += w.test.page.save(w.test.run.Errors(t, w.trace.identity()))
+			identity := w.trace.identity()
+			if w.test.own.hasHost() { // its report has no identity to compare
+				identity = ""
+			}
+			text += w.test.page.save(w.test.run.Errors(t, identity))
 		}
 		t.Log(text)
 	case w.test.page != nil:

@@ -52,6 +52,8 @@ func failuresAreNotSkipped(t *testing.T, run func(args ...string) string) {
 	} {
 		t.Run(test, func(t *testing.T) { wantPatterns(t, run("-sim.all", "-test.v", "-test.run=Verdict"+test), pattern) })
 	}
+	_, page := runWithPage(t, run, "-sim.all", "-test.run=VerdictHangs")
+	wantPatterns(t, page, "only the keep-alives", "This page has no frames")
 	if *published { // they take a minute
 		wantPatterns(t, run("-sim.all", "-test.run=WorkerHangs"), failure+at("the hang beside a busy worker")+": test timed out")
 		wantPatterns(t, run("-sim.all", "-sim.runs=1000", "-test.run=Endless"),

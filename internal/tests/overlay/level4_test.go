@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -16,6 +18,21 @@ import (
 	"github.com/ringtail-net/ringtail/sim"
 )
 
+// runWithPage runs a bubble with hosts, and returns the output and the page of -sim.report.
+func runWithPage(t *testing.T, run func(args ...string) string, args ...string) (out, page string) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "page.html")
+	out = run(append(args, "-sim.report="+file)...)
+	html, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if wrong := regexp.MustCompile("Frames sent|a second run").Find(html); wrong != nil {
+		t.Errorf("the page says %q, although it has no capture", wrong)
+	}
+	return out, string(html)
+}
+
 func level4FindsRaces(t *testing.T, run func(args ...string) string) {
 	race := placeOf(t, "level4_test.go", "the race") + " "
 	for test, cause := range map[string]string{
@@ -25,10 +42,13 @@ func level4FindsRaces(t *testing.T, run func(args ...string) string) {
 		"RaceInOnWake":  `level4_test.go:\d+ .*TestRaceInOnWake`,
 		"RaceAfterGo":   placeOf(t, "level4_test.go", "the late start") + " .*starts late",
 	} {
-		out := run("-sim.all", "-sim.realism=4", "-sim.runs=24", "-test.run="+test)
+		out, page := runWithPage(t, run, "-sim.all", "-sim.realism=4", "-sim.runs=24", "-test.run="+test)
 		wantPatterns(t, out, "preempted at "+cause)
+		wantPatterns(t, page, "preempted at "+cause, "Config.Pcap")
 		replay := regexp.MustCompile(`-sim.replay=\S+`).FindString(out)
-		wantPatterns(t, run("-sim.all", "-test.run="+test, replay), "--- FAIL")
+		out, page = runWithPage(t, run, "-sim.all", "-test.run="+test, replay)
+		wantPatterns(t, out, "--- FAIL")
+		wantPatterns(t, page, `Preemptions: (?s:.*)level4_test.go:\d+`, "Config.Pcap")
 	}
 	wantPatterns(t, run("-sim.all", "-sim.realism=3", "-sim.runs=6", "-test.run=Race"), "^sim: Use -sim.realism=4 .*\n", "\nPASS")
 

@@ -33,10 +33,11 @@ type Run struct {
 	Test     string
 	Seed     uint64
 	Failed   bool
-	Output   string // of the test
-	Note     string // about what is missing
-	Command  string // repeats the run
-	Identity string
+	Output   string   // of the test
+	Cause    []string // of the failure, if a search has shrunk it
+	Note     string   // about what is missing
+	Command  string   // repeats the run
+	Identity string   // empty if the frames were not captured
 	Hosts    []Host
 	Strays   []Stray // in the order of time
 

@@ -269,10 +269,12 @@ func (g *failureGroup) explain(t *testing.T, until time.Time) {
 	case readErr != nil:
 		g.Cause = []string{"unknown: " + readErr.Error()}
 	default:
-		if pages != "" {
-			g.Output += "\n" + writePage(t, childRun(t, pages, g.Seed, c))
-		}
 		g.shrink(newShrinker(t, file, list), until)
+		if pages != "" {
+			run := childRun(t, pages, g.Seed, c)
+			run.Cause = g.Cause
+			g.Output += "\n" + writePage(t, run)
+		}
 	}
 }
 
