@@ -23,6 +23,12 @@
 // fails with EACCES if net.ipv4.ping_group_range excludes the process. Setting [api.Acked] fails
 // with ENOPROTOOPT.
 //
+// Package net enables [api.NoDelay] on each new connection, whatever the Options of a Dialer or a
+// ListenConfig say. Call the connection's SetNoDelay method to disable it.
+//
+// On macOS, PushTo fails on a connected socket, a positive [api.Linger] does not make a close wait,
+// and a datagram of more than 9,216 bytes needs a larger [api.WriteBuffer].
+//
 // A drain waits until the program has closed its connections. On Linux, a Host recognizes accepted
 // connections by a value of SO_SNDTIMEO that they inherit from the listener, so do not change that
 // option. Its listeners do not use Multipath TCP. On other systems, a drain does not wait for

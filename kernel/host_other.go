@@ -22,9 +22,17 @@ func (mark) abort(int)                               {}
 // WithCores returns the host unchanged. Only Linux spreads a port's connections over several listeners.
 func (v hostView) WithCores(int) *Host { return v.Owner }
 
-// SetNetOption implements api.NetSockets. It sets no option: on these systems only the methods of package
-// net's sockets do.
-func (h *Host) SetNetOption(syscall.RawConn, string, api.Option) error { return syscall.ENOPROTOOPT }
+// SetNetOption implements api.NetSockets.
+func (h *Host) SetNetOption(c syscall.RawConn, network string, o api.Option) error {
+	n, ok := api.ParseNetwork(network)
+	if !ok {
+		return syscall.EINVAL
+	}
+	if err := checkPortable(n, o); err != nil {
+		return err
+	}
+	return portableError(rawSocket{c}.setOption(n, o))
+}
 
 // NetTCPInfo fails with ENOPROTOOPT.
 func (h *Host) NetTCPInfo(*net.TCPConn) (api.TCPInfo, error) {

@@ -33,7 +33,7 @@ func (s *portableSocket) shareAddress(_, _ string, c syscall.RawConn) error {
 	if !optiontable.Value(s.options, api.ReuseAddr(false)) {
 		return nil
 	}
-	return rawSocket{c}.set(sockopt{syscall.SOL_SOCKET, syscall.SO_REUSEADDR}, 1)
+	return rawSocket{c}.setReuseAddr(s.network, true)
 }
 
 // connect executes api.KindConnect of a datagram socket. It uses the system call, because

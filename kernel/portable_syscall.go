@@ -56,7 +56,11 @@ func (r rawSocket) membership(join bool, group netip.Addr, zone uint32) error {
 			if join {
 				name = syscall.IP_ADD_MEMBERSHIP
 			}
-			return syscall.SetsockoptIPMreq(h, syscall.IPPROTO_IP, name, &syscall.IPMreq{Multiaddr: group.As4()})
+			err := syscall.SetsockoptIPMreq(h, syscall.IPPROTO_IP, name, &syscall.IPMreq{Multiaddr: group.As4()})
+			if err != syscall.EINVAL {
+				return err
+			}
+			// On macOS, an IPv6 socket refuses IPv4's options, and takes the mapped address instead.
 		}
 		name := syscall.IPV6_LEAVE_GROUP
 		if join {
