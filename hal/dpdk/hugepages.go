@@ -6,16 +6,11 @@ import (
 	"fmt"
 	"math/bits"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
-)
-
-// The sizes of the hugepages that huge=auto looks for.
-const (
-	pageSize      = 2 << 20
-	giantPageSize = 1 << 30
 )
 
 // enoughHuge is how many bytes of hugepages must be free for huge=auto to use them, or more if
@@ -36,11 +31,16 @@ func (p plan) leastHuge() int {
 
 // hugeRemedy returns the remedy if there are too few hugepages for so many bytes.
 func hugeRemedy(bytes int) string {
-	return fmt.Sprintf("echo %d > /proc/sys/vm/nr_hugepages, or huge=off", max(4*enoughHuge, bytes+enoughHuge)/pageSize)
+	return reserveCommand(os.DirFS("/"), max(4*enoughHuge, bytes+enoughHuge)) + ", or huge=off"
 }
 
 // freeHuge returns how many bytes of hugepages are free.
-func freeHuge() int { return freeInPages(pageSize) + freeInPages(giantPageSize) }
+func freeHuge() (bytes int) {
+	for _, size := range hugeSizes(os.DirFS("/")) {
+		bytes += freeInPages(size)
+	}
+	return bytes
+}
 
 // freeInPages is freeHuge for one size of pages.
 func freeInPages(size int) int {
@@ -55,7 +55,9 @@ func freeInPages(size int) int {
 // canGetHuge reports whether this process can get n bytes of hugepages now. Other processes may
 // have reserved free ones, or a limit may apply. This is tried before EAL starts, because EAL
 // cannot change to other memory later.
-func canGetHuge(n int) bool { return canGetPages(n, pageSize) || canGetPages(n, giantPageSize) }
+func canGetHuge(n int) bool {
+	return slices.ContainsFunc(hugeSizes(os.DirFS("/")), func(size int) bool { return canGetPages(n, size) })
+}
 
 // canGetPages is canGetHuge for one size of pages.
 func canGetPages(n, size int) bool {

@@ -80,7 +80,7 @@ func TestHugepages(t *testing.T) {
 // holdHugepages takes all free hugepages until the test ends.
 func holdHugepages(t *testing.T) {
 	t.Helper()
-	free := freeInPages(pageSize)
+	free := freeInPages(defaultHugeSize(os.DirFS("/")))
 	if free == 0 {
 		return
 	}

@@ -36,7 +36,7 @@ func newPool(p plan, room int, node C.int) (*pool, error) {
 		if eal.huge {
 			more = hugeRemedy(p.memory())
 		} else if eal.vfio {
-			more = needsHugepages
+			more = needsHugepages()
 		}
 		return nil, fmt.Errorf("no memory for %d buffers of %d bytes (fewer mbufs=, or more memory: %s): %w", mbufs, room, more, err)
 	}
