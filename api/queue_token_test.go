@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -35,6 +36,9 @@ func TestWaitAfterCompletion(t *testing.T) {
 		}
 		_, err := r.server.Wait(ended, gone)
 		r.fails("Wait after the queue", err, syscall.EINVAL)
+		if !strings.Contains(err.Error(), "use NewLibOS") {
+			t.Errorf("the error names no remedy: %v", err)
+		}
 		if s := r.server.Stats(); s.Unclaimed != 0 || s.Pending != 0 {
 			t.Errorf("left over: %+v", s)
 		}

@@ -70,7 +70,7 @@ func TestParseSpecErrors(t *testing.T) {
 		text string
 		want []string // in the error
 	}{
-		{"", []string{`unknown driver ""`, "cable, keyless, sample"}},
+		{"", []string{`unknown driver ""`, "cable, keyless, sample", "kernel:"}},
 		{"tpa:rt0", []string{`unknown driver "tpa"`, "known:", "cable, keyless, sample"}},
 		{"sample", []string{"colon", "sample:TARGET", "anything"}},
 		{"tap:rt0", []string{`import _ "github.com/ringtail-net/ringtail/hal/tap"`}},

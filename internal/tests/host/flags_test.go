@@ -473,3 +473,14 @@ func TestKernelIgnoresFaultsOffInAnySpelling(t *testing.T) {
 	}
 	host.Close()
 }
+
+func TestRedefinedFlagNamesThePrefix(t *testing.T) {
+	fs := flag.NewFlagSet("", flag.ContinueOnError)
+	fs.String("addr", "", "the program's own flag")
+	defer func() {
+		if text, _ := recover().(string); !strings.Contains(text, "addr; give the host's flags a prefix") {
+			t.Errorf("the panic is %q", text)
+		}
+	}()
+	new(ringtail.Config).RegisterAllFlags("", fs)
+}
