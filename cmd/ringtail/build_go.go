@@ -28,6 +28,9 @@ func (b *builder) selectGo(dir string) (err error) {
 		return err
 	}
 	if !overlay.Supports(b.env.GOOS, b.env.GOARCH) {
+		if b.args.tests {
+			return fmt.Errorf("-sim.all needs Linux on amd64 or arm64, not %s/%s; run it in a Linux container", b.env.GOOS, b.env.GOARCH)
+		}
 		return fmt.Errorf("package net can run on a device only in programs for linux/amd64 and linux/arm64, not %s/%s; set GOOS and GOARCH", b.env.GOOS, b.env.GOARCH)
 	}
 	if v := b.goVersion(); version.Compare(v, oldestGo) < 0 {

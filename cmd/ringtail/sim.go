@@ -40,7 +40,7 @@ With -sim.all, the tests need not know package sim, and their module need not re
 Ringtail. Each test then runs on a simulated host, in a process of its own for each seed,
 and the command lists the distinct failures of each test with their causes. Add
 -sim.realism=4, which finds the most. As in ringtail build, -ringtail=DIR then names a clone
-of Ringtail.
+of Ringtail. -sim.all needs Linux; on other systems, run it in a container.
 
 All other arguments are passed to go test, and the exit code is the same as for go test.
 See docs/reference/sim.md.`,
@@ -61,6 +61,9 @@ See docs/reference/sim.md.`,
 			goTest, err := goTestCommand(c.Context(), con, args)
 			if err != nil {
 				return asUsage(err)
+			}
+			if isReplay(args) {
+				return runReplay(c.Context(), con, goTest)
 			}
 			return become(goTest, con)
 		},

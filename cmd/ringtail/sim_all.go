@@ -67,6 +67,7 @@ func testAll(ctx context.Context, con console, args buildArgs) error {
 		fmt.Fprintln(con.err, "ringtail:", warning)
 	}
 	packages, withTests := b.importSim(o)
+	announceFirstRun(con, o, b.cache)
 	flags, err := b.flagsWith(o)
 	if err != nil {
 		return err
@@ -81,7 +82,7 @@ func testAll(ctx context.Context, con console, args buildArgs) error {
 	c := b.goCommand(slices.Concat([]string{"test"}, flags, packages, b.args.flags, b.args.rest)...)
 	c.Stdout = con.out
 	c.WaitDelay = time.Second // after an interrupt that only go has received, it would wait for a test binary that has lost its lifeline
-	c.Env = append(c.Env, "RINGTAIL_SIM_BUILD="+strings.Join(repeated, "\n"), "RINGTAIL_SIM_RESULTS="+results)
+	c.Env = append(c.Env, "RINGTAIL_SIM_BUILD="+strings.Join(repeated, "\n"), resultsVariable+"="+results)
 	if con.exec != nil { // the console is that of the process
 		c.Env = append(c.Env, shareStderr()...)
 	}
@@ -97,7 +98,10 @@ func testAll(ctx context.Context, con console, args buildArgs) error {
 	if err == nil {
 		withTests = 0 // go test has run all packages
 	}
-	if text, readErr := os.ReadFile(results); readErr == nil || ctx.Err() != nil { // -c, -list and -sim.replay leave no results
+	text, readErr := os.ReadFile(results)
+	if stale := summarizeReplay(text); stale != "" {
+		fmt.Fprint(con.err, stale)
+	} else if readErr == nil || ctx.Err() != nil { // -c, -list and other replays leave no results
 		fmt.Fprint(con.err, summarizeTests(text, b.dir, withTests))
 	}
 	return err

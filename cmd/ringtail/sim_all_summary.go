@@ -12,11 +12,14 @@ import (
 	"strings"
 )
 
+// resultsVariable names the file to which the test binaries append their results.
+const resultsVariable = "RINGTAIL_SIM_RESULTS"
+
 // A testResult is what package sim records for one test of -sim.all, as a line of JSON. The command and the
 // library can be of different releases, so a field must keep its name and meaning.
 //
 // A package begins with a line "begun", whose text is advice for the user. Each of its tests then has a line "not run",
-// which a later line replaces.
+// which a later line replaces. A replay has at most the line "stale".
 type testResult struct {
 	Dir, Test string
 	Outcome   string // one of outcomes

@@ -50,6 +50,7 @@ func goTestCommand(ctx context.Context, con console, args []string) (*exec.Cmd, 
 	if warning := o.Warning(env.GOVERSION); warning != "" {
 		fmt.Fprintln(con.err, "ringtail:", warning)
 	}
+	announceFirstRun(con, o, cache)
 	file, err := o.Write(cache, others)
 	if err != nil {
 		return nil, err
@@ -77,6 +78,13 @@ func goTestCommand(ctx context.Context, con console, args []string) (*exec.Cmd, 
 	}
 	c.Env = c.Environ() // without duplicates
 	return c, c.Err
+}
+
+// announceFirstRun explains the long silence of go test if the overlay is not in the cache yet.
+func announceFirstRun(con console, o *overlay.Overlay, cache string) {
+	if !o.IsWritten(cache) {
+		fmt.Fprintln(con.err, "ringtail: compiling the tests and all their packages for the simulator; the first run can take minutes")
+	}
 }
 
 // isSimFlag reports whether an argument is a flag of package sim.

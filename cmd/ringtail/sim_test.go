@@ -42,6 +42,12 @@ func TestSimTest(t *testing.T) {
 	}
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	t.Setenv("GOCACHE", t.TempDir()) // -n prints nothing about a package that is in the build cache
+	for _, isFirst := range []bool{true, false} {
+		r := runWith(t.Context(), "", nil, "sim", "test", "-C", dir, "./missing")
+		if strings.Contains(r.err, "the first run can take minutes") != isFirst {
+			t.Errorf("only the first run must announce the compilation; first: %v\n%s", isFirst, r.err)
+		}
+	}
 	const patched, own = "-select.go", "other.txt"
 	for _, test := range []struct {
 		name, args string
@@ -59,6 +65,7 @@ func TestSimTest(t *testing.T) {
 		{"bad overlay", "-overlay=bad.json", nil, 2, []string{"bad.json: unexpected end"}},
 		{"failure of go", "./missing", nil, 1, []string{"setup failed"}},
 		{"usage of go", "-count=x", nil, 2, []string{"go help test"}},
+		{"all on macOS", "-sim.all", []string{"GOOS", "darwin"}, 2, []string{"Linux container"}},
 		{"no go", "", []string{"PATH", ""}, 2, []string{"install Go"}},
 		{"no cache", "", []string{"XDG_CACHE_HOME", filepath.Join(dir, "m.go"), "GOCACHE", dir}, 2, []string{"not a directory"}},
 	} {

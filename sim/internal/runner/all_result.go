@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// resultsFile is the file from which "ringtail sim test -sim.all" makes its summary, or "".
+// resultsFile is the file from which "ringtail sim test" makes its summary, or "".
 var resultsFile = take("RINGTAIL_SIM_RESULTS")
 
 // SurveyExisting is [Survey] and [Result.Conclude] for a test of -sim.all. It also reports the subtests that have run
@@ -62,6 +62,7 @@ const (
 	outcomeFailed        outcome = "failed" // with the only seed
 	outcomeAlwaysFails   outcome = "always fail"
 	outcomeFlaky         outcome = "flaky"
+	outcomeStale         outcome = "stale" // of -sim.replay; see Run.ReportStale
 	outcomeCrash         outcome = "crash" // of a finding only
 	outcomeLeak          outcome = "leak"  // of a finding only
 )

@@ -106,7 +106,8 @@ func (r *Run) Record(t *testing.T) (stop func()) {
 
 // ReportStale logs the replayed decisions that matched no frame. A test of sim.Replay fails if all
 // are stale, because it tests nothing then. With -sim.replay the text also goes to standard error if
-// the test passes without -v.
+// the test passes without -v, and "ringtail sim test" ends with a line about it. That test does not
+// fail, because a replay after a fix must pass, also for git bisect run.
 func (r *Run) ReportStale(t *testing.T) {
 	t.Helper()
 	all, stale, first := r.decisions.Stale()
@@ -122,6 +123,20 @@ func (r *Run) ReportStale(t *testing.T) {
 	if flags.replay != "" && !t.Failed() && !testing.Verbose() {
 		fmt.Fprintln(os.Stderr, words) // the log of a test that passes is not shown
 	}
+	if flags.replay != "" {
+		if err := record(summaryLine{Test: t.Name(), Outcome: outcomeStale, Text: staleSummary(all, stale)}); err != nil {
+			t.Log("sim: the summary will lack this replay:", err)
+		}
+	}
+}
+
+// staleSummary returns one line about a replay with stale decisions.
+func staleSummary(all, stale int) string {
+	matched := "no decision has matched"
+	if stale < all {
+		matched = fmt.Sprintf("only %d of %d decisions have matched", all-stale, all)
+	}
+	return matched + ", so a pass does not show that the bug is fixed; search again with -sim.runs"
 }
 
 // StaleError returns an error if the run has replayed decisions about single frames, and none matched its frame.
