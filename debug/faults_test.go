@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/debug"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func openWithFaults(t *testing.T, addr, faults string, cores int) *ringtail.Host {
@@ -37,7 +37,7 @@ func TestFaults(t *testing.T) {
 
 	overTCP := httptest.NewServer(mux)
 	defer overTCP.Close()
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	ln, err := debug.Listen("unix:" + path)
 	if err != nil {
 		t.Fatal(err)

@@ -3,14 +3,15 @@ package debug
 import (
 	"net"
 	"os"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 func TestListenUnix(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	ln, err := Listen("unix:" + path)
 	if err != nil {
 		t.Fatal(err)
@@ -36,7 +37,7 @@ func TestListenUnix(t *testing.T) {
 
 // The socket of a process that was killed is replaced, and a file that is no socket is not.
 func TestListenReplacesAbandonedSockets(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	killed, err := net.Listen("unix", path)
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -128,7 +127,7 @@ func TestGuestStaysConfigured(t *testing.T) {
 // the host reaches it there.
 func TestNextGuestGetsSameAddress(t *testing.T) {
 	testenv.Slow(t, "the host checks its link once a second")
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	host := open(t, core.Config{HAL: "vm:" + path, Addrs: gatewayAddrs[:1]})
 	serve(t, Gateway{DHCP: true}, host)
 	// A guest may have several stations, such as containers on a bridge.

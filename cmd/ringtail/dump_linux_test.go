@@ -16,7 +16,7 @@ func TestDumpEndsWithoutReader(t *testing.T) {
 	for name, flags := range map[string]string{"duration": "--duration 1ms", "interrupt": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			socket, fifo := filepath.Join(t.TempDir(), "s"), filepath.Join(t.TempDir(), "fifo")
+			socket, fifo := testenv.SocketPath(t), filepath.Join(t.TempDir(), "fifo")
 			background(t, nil, "serve", "--hal", newWire(), "--addr", "10.0.0.1/24", "--debug", socket)
 			if err := syscall.Mkfifo(fifo, 0o600); err != nil {
 				t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 
 func TestDump(t *testing.T) {
 	t.Parallel()
-	wire, socket, file := newWire(), filepath.Join(t.TempDir(), "s"), filepath.Join(t.TempDir(), "capture")
+	wire, socket, file := newWire(), testenv.SocketPath(t), filepath.Join(t.TempDir(), "capture")
 	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--debug", socket)
 	ctx, interrupt := context.WithCancel(t.Context())
 	ended := make(chan result)

@@ -2,7 +2,6 @@ package main
 
 import (
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -13,7 +12,7 @@ import (
 
 func TestFaultsCutAndRestoreLink(t *testing.T) {
 	t.Parallel()
-	wire, socket := newWire(), filepath.Join(t.TempDir(), "s")
+	wire, socket := newWire(), testenv.SocketPath(t)
 	background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--faults", "off", "--debug", socket)
 	for _, step := range []struct {
 		args, out string
@@ -40,7 +39,7 @@ func TestFaultsCutAndRestoreLink(t *testing.T) {
 }
 
 func TestFaultsOfOtherHosts(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := testenv.SocketPath(t)
 	background(t, nil, "serve", "--hal", newWire(), "--addr", "10.0.0.1/24", "--debug", socket)
 	if got := runLine("faults drop=1% --host " + socket); got.code != 1 || !strings.Contains(got.err, "start it with --faults off") {
 		t.Errorf("a change without --faults: %+v", got)

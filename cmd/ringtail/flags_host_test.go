@@ -42,7 +42,7 @@ func TestCoresFromAllSources(t *testing.T) {
 
 func TestServeOnSeveralCores(t *testing.T) {
 	for apiName, listeners := range map[string]int{"queue": 2*3 + 1, "net": 4} {
-		at, wire := "unix:"+filepath.Join(t.TempDir(), "s"), newWire()
+		at, wire := "unix:"+testenv.SocketPath(t), newWire()
 		background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--cores", "2", "--api", apiName, "--debug", at)
 		for _, test := range []struct{ port, input, want string }{
 			{"7", "over and over", "over and over"},

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +21,7 @@ import (
 )
 
 func TestSS(t *testing.T) {
-	at := "unix:" + filepath.Join(t.TempDir(), "s")
+	at := "unix:" + testenv.SocketPath(t)
 	wire := newWire()
 	t.Run("running", func(t *testing.T) {
 		background(t, nil, "serve", "--hal", wire, "--addr", "10.0.0.1/24", "--congestion", "bbr", "--debug", strings.TrimPrefix(at, "unix:"))
@@ -115,7 +114,7 @@ func testWatch(t *testing.T, at string) {
 
 // An address that is served by something else is no host.
 func TestSSOfAnotherProgram(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
+	path := testenv.SocketPath(t)
 	ln, err := net.Listen("unix", path)
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +158,7 @@ func advertisement(n, life byte) []byte {
 }
 
 func TestSSFollowsAdvertisements(t *testing.T) {
-	at, wire := "unix:"+filepath.Join(t.TempDir(), "s"), newWire()
+	at, wire := "unix:"+testenv.SocketPath(t), newWire()
 	dev, err := hal.Open(wire)
 	if err != nil {
 		t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -58,14 +59,18 @@ func TestFullQueueIsCounted(t *testing.T) {
 
 // TestTruncated uses a ring whose blocks are shorter than a packet.
 func TestTruncated(t *testing.T) {
+	blockSize := max(8192, os.Getpagesize())
+	if blockSize >= 64<<10 {
+		t.Skip("a block has at least one page, and the test's packet cannot exceed a page of this size")
+	}
 	ours, theirs := cable(t)
-	dev, err := Open(Config{Name: "veth0", Ring: true, NetNS: ours.Path(), blockSize: 8192})
+	dev, err := Open(Config{Name: "veth0", Ring: true, NetNS: ours.Path(), blockSize: blockSize})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer dev.Close()
 	far := theirs.PacketSocket(t, "veth0")
-	gso := netiftest.PacketFor(dev.Info().MAC, 66+10*1448, netiftest.GSOMeta)
+	gso := netiftest.PacketFor(dev.Info().MAC, 66+(blockSize/1448+5)*1448, netiftest.GSOMeta)
 	for range 3 {
 		if err := far.SendMeta(gso, netiftest.GSOMeta); err != nil {
 			t.Fatal(err)

@@ -6,11 +6,13 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // A signal ends a send that has a timeout, whatever SA_RESTART says. The device must find the stall all the same.
 func TestStallUnderSignals(t *testing.T) {
-	e := openEnd(t, "vm:"+socketPath(t)+"?dgram")
+	e := openEnd(t, "vm:"+testenv.SocketPath(t)+"?dgram")
 	e.bind("g", true).isServed()
 	go func() {
 		for ; t.Context().Err() == nil; time.Sleep(sendTime / 2) {

@@ -62,7 +62,7 @@ func (g datagramGuest) isServed() {
 }
 
 func TestDatagramLengths(t *testing.T) {
-	e := openEnd(t, "vm:"+socketPath(t)+"?dgram")
+	e := openEnd(t, "vm:"+testenv.SocketPath(t)+"?dgram")
 	e.check(e.Send(frameOf('a', 60)))
 	e.awaitDrops("tx-link-down", 1)
 
@@ -89,7 +89,7 @@ func TestDatagramLengths(t *testing.T) {
 
 func TestDatagramGuests(t *testing.T) {
 	for _, connect := range []bool{false, true} {
-		e := openEnd(t, "vm:"+socketPath(t)+"?dgram")
+		e := openEnd(t, "vm:"+testenv.SocketPath(t)+"?dgram")
 		unbound, err := dial("unixgram", e.Info().Name)
 		e.check(err)
 		unbound.Write(frameOf('u', 60))
@@ -111,7 +111,7 @@ func TestDatagramGuests(t *testing.T) {
 }
 
 func TestFormatsDiffer(t *testing.T) {
-	stream, dgram := socketPath(t), socketPath(t)
+	stream, dgram := testenv.SocketPath(t), testenv.SocketPath(t)
 	openDevice(t, "vm:"+stream)
 	openDevice(t, "vm:"+dgram+"?dgram")
 	for _, spec := range []string{stream + "?connect&dgram", dgram + "?connect"} {
@@ -123,7 +123,7 @@ func TestFormatsDiffer(t *testing.T) {
 
 // QEMU binds the same path at each start.
 func TestGuestsOfOnePathAreCounted(t *testing.T) {
-	e := openEnd(t, "vm:"+socketPath(t)+"?dgram")
+	e := openEnd(t, "vm:"+testenv.SocketPath(t)+"?dgram")
 	for want := uint64(1); want <= 3; want++ {
 		g := e.bind(".guest", false)
 		e.check(os.Chtimes(g.LocalAddr().String(), time.Time{}, time.Unix(int64(want), 0))) // no two guests start in one tick of the clock

@@ -69,7 +69,7 @@ func (g streamGuest) isServed() {
 }
 
 func TestStreamLengths(t *testing.T) {
-	e := openEnd(t, "vm:"+socketPath(t)+"?mtu=65520")
+	e := openEnd(t, "vm:"+testenv.SocketPath(t)+"?mtu=65520")
 	e.check(e.Send(frameOf('a', 60)))
 	e.awaitDrops("tx-link-down", 1)
 
@@ -95,7 +95,7 @@ func TestStreamLengths(t *testing.T) {
 }
 
 func TestChecksumsAreNotVerified(t *testing.T) {
-	e := openEnd(t, "vm:"+socketPath(t))
+	e := openEnd(t, "vm:"+testenv.SocketPath(t))
 	e.dial().send(frameOf('a', 60))
 	rx, _, err := e.Queue(0)
 	e.check(err)
@@ -107,7 +107,7 @@ func TestChecksumsAreNotVerified(t *testing.T) {
 }
 
 func TestSecondStreamWaits(t *testing.T) {
-	e := openEnd(t, "vm:"+socketPath(t))
+	e := openEnd(t, "vm:"+testenv.SocketPath(t))
 	first, second := e.dial(), e.dial()
 	second.send(frameOf('2', 60))
 	first.isServed()
@@ -118,7 +118,7 @@ func TestSecondStreamWaits(t *testing.T) {
 }
 
 func TestStreamGuestStopsReading(t *testing.T) {
-	e := openEnd(t, "vm:"+socketPath(t))
+	e := openEnd(t, "vm:"+testenv.SocketPath(t))
 	g := e.dial()
 	g.isServed()
 	e.flood()
@@ -131,7 +131,7 @@ func TestStreamGuestStopsReading(t *testing.T) {
 
 // A listener that closes each connection at once does not make the device spin.
 func TestRedialPauses(t *testing.T) {
-	path := socketPath(t)
+	path := testenv.SocketPath(t)
 	l, err := net.Listen("unix", path)
 	if err != nil {
 		t.Fatal(err)

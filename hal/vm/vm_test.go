@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
@@ -21,17 +20,6 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// socketPath returns a path for a socket. That of t.TempDir is too long for one.
-func socketPath(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "vm")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	return filepath.Join(dir, "s")
-}
 
 func openDevice(t *testing.T, spec string) hal.Device {
 	t.Helper()
@@ -61,7 +49,7 @@ func TestDevice(t *testing.T) {
 			t.Run(end+"?"+keys, func(t *testing.T) {
 				t.Parallel()
 				haltest.Run(t, func(t *testing.T) haltest.Link {
-					spec := "vm:" + socketPath(t) + "?" + keys
+					spec := "vm:" + testenv.SocketPath(t) + "?" + keys
 					near, far := openDevice(t, spec), openDevice(t, spec+"&connect")
 					awaitLink(t, near, hal.LinkUp)
 					if end == "connect" {
@@ -129,7 +117,7 @@ func frameOf(b byte, size int) []byte { return bytes.Repeat([]byte{b}, size) }
 func TestSocketFile(t *testing.T) {
 	for network, keys := range map[string]string{"unix": "", "unixgram": "?dgram"} {
 		t.Run(network, func(t *testing.T) {
-			path := socketPath(t)
+			path := testenv.SocketPath(t)
 			refused := func(spec string, want error, remedy string) {
 				t.Helper()
 				dev, err := hal.Open(spec)
@@ -171,7 +159,7 @@ func TestSocketFile(t *testing.T) {
 }
 
 func TestMACSurvivesRestart(t *testing.T) {
-	spec := "vm:" + socketPath(t)
+	spec := "vm:" + testenv.SocketPath(t)
 	first := openDevice(t, spec)
 	first.Close()
 	second, guest, other := openDevice(t, spec), openDevice(t, spec+"?connect"), openDevice(t, spec+"2")
@@ -187,7 +175,7 @@ func TestMACSurvivesRestart(t *testing.T) {
 func TestPeerRestarts(t *testing.T) {
 	for _, keys := range []string{"", "dgram"} {
 		t.Run(keys, func(t *testing.T) {
-			spec := "vm:" + socketPath(t) + "?" + keys
+			spec := "vm:" + testenv.SocketPath(t) + "?" + keys
 			first := openDevice(t, spec)
 			guest := openEnd(t, spec+"&connect")
 			first.Close()

@@ -18,7 +18,7 @@ func TestEverythingFromTheNetwork(t *testing.T) {
 		"--pid-file=", "--log-facility="+filepath.Join(t.TempDir(), "log"), "--dhcp-leasefile="+filepath.Join(t.TempDir(), "leases"),
 		"--interface="+s.iface, "--bind-dynamic", // the interface comes later
 		"--dhcp-range=10.77.0.100,10.77.0.150,1h", "--domain=lab.test", "--host-record=web.lab.test,10.77.0.1"))
-	socket := "unix:" + filepath.Join(t.TempDir(), "s")
+	socket := "unix:" + testenv.SocketPath(t)
 	s.run(nil, "proxy", "--addr", "dhcp", "--name", "guest", "--socks", "127.0.0.1:1080", "--debug", socket)
 	shown := s.sh(binary + " ss --host " + socket)
 	for _, want := range []string{"(default)  10.77.0.1 ", "\nnameserver 10.77.0.1:53\nsearch lab.test\n"} {

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"runtime"
 	"syscall"
 	"testing"
@@ -65,15 +64,13 @@ func TestKernelIsPackageNet(t *testing.T) {
 	if _, ok := c.(*net.TCPConn); !ok {
 		t.Errorf("a %T", c)
 	}
-	if runtime.GOOS == "linux" { // other systems set no options
-		d.Options = []api.Option{api.TTL(256)}
-		if _, err := d.Dial("tcp", ln.Addr().String()); !errors.Is(err, syscall.EINVAL) {
-			t.Errorf("a dial with a wrong option: %v", err)
-		}
-		lc := api.ListenConfig{Net: h.Net(), Options: d.Options}
-		if _, err := lc.Listen(t.Context(), "tcp", ":0"); !errors.Is(err, syscall.EINVAL) {
-			t.Errorf("a listener with a wrong option: %v", err)
-		}
+	d.Options = []api.Option{api.TTL(256)}
+	if _, err := d.Dial("tcp", ln.Addr().String()); !errors.Is(err, syscall.EINVAL) {
+		t.Errorf("a dial with a wrong option: %v", err)
+	}
+	lc := api.ListenConfig{Net: h.Net(), Options: d.Options}
+	if _, err := lc.Listen(t.Context(), "tcp", ":0"); !errors.Is(err, syscall.EINVAL) {
+		t.Errorf("a listener with a wrong option: %v", err)
 	}
 	if got := h.Net().Resolver(); got != net.DefaultResolver {
 		t.Error("the resolver is not the machine's")
@@ -126,7 +123,7 @@ func TestKernelListensOnItsAddress(t *testing.T) {
 // Configured names replace the machine's. They have no effect on sockets without IP.
 func TestKernelDialsUnixSocketsWithNames(t *testing.T) {
 	h := openKernel(t, ringtail.Config{Names: api.Names{Servers: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:53")}}})
-	ln, err := h.Net().Listen("unix", filepath.Join(t.TempDir(), "s"))
+	ln, err := h.Net().Listen("unix", testenv.SocketPath(t))
 	if err != nil {
 		t.Fatal(err)
 	}
