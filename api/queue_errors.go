@@ -33,7 +33,17 @@ func (e *Error) Error() string {
 		b.WriteString(" ")
 		b.WriteString(e.Addr.String())
 	}
-	return b.String() + ": " + e.Err.Error()
+	return b.String() + ": " + e.Err.Error() + e.remedy()
+}
+
+// remedy returns the advice for an error whose errno does not explain it, or "". The advice is not
+// part of Err, because programs compare Err with an errno.
+func (e *Error) remedy() string {
+	if e.Op != "wait" || e.QD != 0 || e.Err != syscall.EINVAL {
+		return ""
+	}
+	return ": pass a token whose completion has not been taken; " +
+		"if another goroutine runs a loop on this LibOS, use NewLibOS"
 }
 
 // Unwrap returns Err.
