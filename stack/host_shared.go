@@ -42,7 +42,7 @@ func (v hostView) CountConn(peer netip.Addr) bool {
 			return true
 		}
 	}
-	e.logRefusal(peer)
+	e.log.Recorder(e.clock.Now).AddPeer(e.refusingLimit(), peer) // logRefusal needs the lock
 	return false
 }
 

@@ -162,14 +162,17 @@ func (e *engine) admitAccepted(a netip.Addr) bool {
 }
 
 // logRefusal logs the limit that has refused a connection of a peer.
-func (e *engine) logRefusal(a netip.Addr) {
-	kind := limit.PeerConns
-	if most := e.cfg.Limits.Conns; e.openConnsReach(most) || e.peers.counts.TotalReaches(most) {
-		kind = limit.HostConns
-	} else if !e.alwaysLimitsPeers() {
-		kind = limit.CrowdedPeerConns
+func (e *engine) logRefusal(a netip.Addr) { e.reached.AddPeer(e.refusingLimit(), a) }
+
+// refusingLimit returns the limit that has just refused a connection. It needs no lock.
+func (e *engine) refusingLimit() limit.Kind {
+	switch most := e.cfg.Limits.Conns; {
+	case e.openConnsReach(most) || e.peers.counts.TotalReaches(most):
+		return limit.HostConns
+	case !e.alwaysLimitsPeers():
+		return limit.CrowdedPeerConns
 	}
-	e.reached.AddPeer(kind, a)
+	return limit.PeerConns
 }
 
 // mayComplete implements iplayer.Wrapper.MayComplete. It checks the addresses first, because only
