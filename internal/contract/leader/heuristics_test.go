@@ -55,7 +55,7 @@ func TestPollingKeepsTheRoleOpen(t *testing.T) {
 				t.Fatalf("the role is not open after %d waits", i)
 			}
 			time.Sleep(2 * maxOpen)
-			g.Poll(func() bool { return true })
+			g.Polled()
 		}
 	})
 }

@@ -1,0 +1,46 @@
+package stack
+
+import (
+	"context"
+	"testing"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
+)
+
+// Each case returns a wait, and a function that ends the wait during its third poll.
+func TestSpinEndsWithItsWait(t *testing.T) {
+	done := make([]api.Completion, 1)
+	popMemory := func(p polledPair) (pop api.Token, push func()) {
+		qd, err := p.server.MemoryQueue(api.MemoryLimit{})
+		p.must(err)
+		return p.token(p.server.Pop(qd)), func() { p.token(p.server.Push(qd, api.SGAOf([]byte("abc")))) }
+	}
+	for name, prepare := range map[string]func(polledPair) (wait, end func()){
+		"Wait": func(p polledPair) (wait, end func()) {
+			pop, push := popMemory(p)
+			return func() { p.server.Wait(p.Context(), pop) }, push
+		},
+		"WaitNext": func(p polledPair) (wait, end func()) {
+			_, push := popMemory(p)
+			return func() { p.server.WaitNext(p.Context(), done) }, push
+		},
+		"context": func(p polledPair) (wait, end func()) {
+			ctx, cancel := context.WithCancel(p.Context())
+			return func() { p.server.WaitNext(ctx, done) }, cancel
+		},
+		"interrupt": func(p polledPair) (wait, end func()) {
+			return func() { p.server.WaitNext(p.Context(), done) }, friend.Of(p.server.Net()).Interrupt
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newPolledPair(t)
+			wait, end := prepare(p)
+			p.dev.looksLeft, p.dev.then = 3, end
+			wait()
+			if late := -p.dev.looksLeft; late != 0 {
+				t.Errorf("the device was polled %d more times", late)
+			}
+		})
+	}
+}
