@@ -44,3 +44,23 @@ func TestSpinEndsWithItsWait(t *testing.T) {
 		})
 	}
 }
+
+// An interrupt may stand for a result that has arrived after the loop's own turn, so only a call
+// that has found no results may use it up.
+func TestWaitNextOrKeepsAndObeysInterrupts(t *testing.T) {
+	lib := friend.Of(newPolledPair(t).server.Net())
+	for i, step := range []struct {
+		finds    bool
+		attempts int
+	}{{true, 1}, {false, 0}, {false, 1}} {
+		attempts := 0
+		_, err := lib.WaitNextOr(make([]api.Completion, 1), func(attempt int) (found, again bool) {
+			attempts++
+			lib.Interrupt()
+			return step.finds, attempt < 10
+		})
+		if err != nil || attempts != step.attempts {
+			t.Errorf("call %d has made %d attempts, want %d: %v", i, attempts, step.attempts, err)
+		}
+	}
+}
