@@ -64,3 +64,19 @@ func TestWaitNextOrKeepsAndObeysInterrupts(t *testing.T) {
 		}
 	}
 }
+
+func TestAckOfARequestUpdatesTheAccount(t *testing.T) {
+	p := newQuietPair(t)
+	s, e := p.reconnect(), p.host.own
+	p.push(p.server, p.far)
+	p.pop(p.client, p.near)
+	pop := p.token(p.server.Pop(p.far))
+	p.send("abc")
+	p.turnUntil(func() bool { return !s.flow.HasReader() && !e.flows.HasPendingAcks() })
+	p.mustPop(pop, "abc")
+	p.loop.Do(func() {
+		if held := e.memory.Total(); held != 0 {
+			t.Errorf("an idle connection is charged %d bytes", held)
+		}
+	})
+}
