@@ -144,9 +144,13 @@ func (s *shedder) drop(k overload.Kind) {
 
 // count adds the shed packets to the bridge's counters, which take a lock.
 func (s *shedder) count(counters *drops) {
-	if !s.hasDropped {
-		return
+	if s.hasDropped {
+		s.countDropped(counters)
 	}
+}
+
+// countDropped is the slow path of count.
+func (s *shedder) countDropped(counters *drops) {
 	for k, n := range s.dropped {
 		counters.addMany(shedReasons[k], n)
 	}

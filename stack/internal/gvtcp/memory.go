@@ -28,8 +28,11 @@ const (
 
 // CheckMemory begins a count if a memory limit could have been reached, or if the number of active
 // connections has doubled. It reports whether it has begun a count.
-func (s *Set) CheckMemory() bool {
-	if s.all.Len() == 0 || s.counting {
+func (s *Set) CheckMemory() bool { return s.all.Len() > 0 && s.checkMemory() }
+
+// checkMemory is the slow path of CheckMemory.
+func (s *Set) checkMemory() bool {
+	if s.counting {
 		return false
 	}
 	nearLimit := s.passed >= max(s.cfg.Memory.Room()/s.cfg.Cores, 1024*s.active.Len())
