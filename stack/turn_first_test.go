@@ -24,7 +24,8 @@ type polledDevice struct {
 	hal.Device
 	hal.RxQueue
 	arrived, looking, overlapped atomic.Bool
-	looksLeft                    int // until a Look calls then
+	bursts                       atomic.Int64 // the calls of Rx
+	looksLeft                    int          // until a Look calls then
 	then                         func()
 }
 
@@ -34,6 +35,7 @@ func (d *polledDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 }
 
 func (d *polledDevice) Rx(fs []hal.Frame) (n int, err error) {
+	d.bursts.Add(1)
 	d.arrived.Store(false)
 	if n, err = d.RxQueue.Rx(fs); n == len(fs) {
 		d.arrived.Store(true)

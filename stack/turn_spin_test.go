@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/base/friend"
+	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
 // Each case returns a wait, and a function that ends the wait during its third poll.
@@ -79,4 +80,35 @@ func TestAckOfARequestUpdatesTheAccount(t *testing.T) {
 			t.Errorf("an idle connection is charged %d bytes", held)
 		}
 	})
+}
+
+func TestTurnPollsOnlyWithoutOtherWork(t *testing.T) {
+	p := newPolledPair(t)
+	e := p.host.own
+	for _, test := range []struct {
+		why   loop.Reason
+		work  loop.Work
+		polls int64
+	}{
+		{loop.BeforeWait, 0, turnPolls},
+		{loop.BeforeWait, loop.DeferredAcks, 1},
+		{loop.AfterSleep, 0, 1},
+	} {
+		p.loop.Do(func() {
+			defer e.clock.Unfreeze()
+			for isEmpty := false; !isEmpty; { // the client may have sent a frame
+				e.RunTurn(loop.AfterSleep)
+				if !p.loop.MayPoll() {
+					continue
+				}
+				p.loop.Request(test.work)
+				p.dev.bursts.Store(0)
+				e.receivePackets(test.why, e.clock.Freeze())
+				isEmpty = e.links[0].bridge.LastReceived() == 0
+			}
+			if polls := p.dev.bursts.Load(); polls != test.polls {
+				t.Errorf("%+v: the turn has polled %d times", test, polls)
+			}
+		})
+	}
 }
