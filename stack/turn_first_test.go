@@ -25,6 +25,7 @@ type polledDevice struct {
 	hal.RxQueue
 	arrived, looking, overlapped atomic.Bool
 	bursts                       atomic.Int64 // the calls of Rx
+	loans                        atomic.Int64 // the received frames that are not released
 	looksLeft                    int          // until a Look calls then
 	then                         func()
 }
@@ -40,7 +41,13 @@ func (d *polledDevice) Rx(fs []hal.Frame) (n int, err error) {
 	if n, err = d.RxQueue.Rx(fs); n == len(fs) {
 		d.arrived.Store(true)
 	}
+	d.loans.Add(int64(n))
 	return n, err
+}
+
+func (d *polledDevice) Release(fs []hal.Frame) {
+	d.loans.Add(-int64(len(fs)))
+	d.RxQueue.Release(fs)
 }
 
 func (d *polledDevice) Look() (ready bool, again time.Duration) {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/base/friend"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
@@ -108,6 +110,28 @@ func TestTurnPollsOnlyWithoutOtherWork(t *testing.T) {
 			}
 			if polls := p.dev.bursts.Load(); polls != test.polls {
 				t.Errorf("%+v: the turn has polled %d times", test, polls)
+			}
+		})
+	}
+}
+
+func TestFrameOfARequestIsReleasedLater(t *testing.T) {
+	for name, next := range map[string]func(*bridge.Bridge){
+		"Receive":         func(br *bridge.Bridge) { br.Receive(turnFrames, false) },
+		"DiscardReceived": func(br *bridge.Bridge) { br.DiscardReceived(dropClosed) },
+	} {
+		p := newPolledPair(t)
+		e := p.host.own
+		p.loop.Do(func() {
+			testenv.WaitUntil(t, "a frame stays on loan", func() bool {
+				p.send("abc")
+				e.RunTurn(loop.BeforeWait)
+				e.clock.Unfreeze()
+				return p.dev.loans.Load() == 1
+			})
+			next(e.links[0].bridge)
+			if n := p.dev.loans.Load(); n != 0 {
+				t.Errorf("%d frames are on loan after %s", n, name)
 			}
 		})
 	}
