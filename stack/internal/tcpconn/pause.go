@@ -15,7 +15,8 @@ type Pause struct {
 	graceUntil int64
 }
 
-// End records that a pause has just ended.
+// End records that a pause has just ended. Each pause renews the grace, so dead connections time
+// out only once the process has run for pauseGrace.
 func (p *Pause) End(now int64) {
 	p.endedAt = now
 	p.graceUntil = now + int64(pauseGrace)
