@@ -53,8 +53,9 @@ func TestReplayIsTheSame(t *testing.T) {
 			if l := recordedList(t, second); l != list {
 				t.Error("the list of the second run is another one")
 			}
-			if n := strings.Count(list, "\n"); n < 13 {
-				t.Errorf("a list of %d lines:\n%s", n, list)
+			parsed := must1(decision.Read(strings.NewReader(list)))
+			if len(parsed.Decisions) == 0 {
+				t.Errorf("the list has no decision:\n%s", list)
 			}
 		})
 	}
