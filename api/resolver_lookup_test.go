@@ -26,9 +26,9 @@ func TestLookup(t *testing.T) {
 		}
 		z := zone{"www.test.": {kind + " " + r.addr.String()}}
 		next := r.addr
-		for range 100 { // on the same link, so every transport has a route
-			next = next.Next()
+		for range 100 { // the server's own address comes first, because macOS has no 127.0.0.2
 			z["many.test."] = append(z["many.test."], kind+" "+next.String())
+			next = next.Next()
 		}
 		s := serveNamesAt(t, r.server.Net(), "0", z, nil)
 		at := netip.AddrPortFrom(r.addr, addrPort(s.udp.LocalAddr()).Port())
@@ -39,7 +39,7 @@ func TestLookup(t *testing.T) {
 			t.Errorf("dialled %v, want %v", got, at)
 		}
 		c.Close()
-		if got, err := addressOf(n, "udp"+family, "many.test"); got != r.addr.Next().String() {
+		if got, err := addressOf(n, "udp"+family, "many.test"); got != r.addr.String() {
 			t.Errorf("a long answer: %s, %v", got, err)
 		}
 		want := []string{"udp " + kind + " www.test.", "udp " + kind + " many.test.", "tcp " + kind + " many.test."}
