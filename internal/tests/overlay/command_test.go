@@ -123,20 +123,21 @@ func TestPrintedCommands(t *testing.T) {
 // A replay that has applied nothing passes, and its last line says so without -v.
 func TestStaleReplayIsReported(t *testing.T) {
 	dir := build(t)
-	for test, args := range map[string]string{
-		"TestRareFailure":        "-tags overlay .",
-		"TestVerdictAwaitsTimer": "-C testdata/bubbles -sim.all .",
+	for _, c := range []struct{ test, args, level string }{
+		{"TestRareFailure", "-tags overlay .", ""},
+		{"TestVerdictAwaitsTimer", "-C testdata/bubbles -sim.all .", ""},
+		{"TestVerdictAwaitsTimer", "-C testdata/bubbles -sim.all .", "realism 4"}, // restarts the test binary
 	} {
 		file := filepath.Join(dir, "stale.decisions")
-		list := fmt.Sprintf("test %q\nseed 1\n1s a/eth0 up 999 lost drop\n", test)
+		list := fmt.Sprintf("version 6\ntest %q\nseed 1\ntcp ringtail\n%s\n1s a/eth0 up 999 lost drop\n", c.test, c.level)
 		if err := os.WriteFile(file, []byte(list), 0o666); err != nil {
 			t.Fatal(err)
 		}
-		command := fmt.Sprintf("ringtail sim test %s -vet=off -run '^%s$' -sim.replay=%s", args, test, file)
+		command := fmt.Sprintf("ringtail sim test %s -vet=off -run '^%s$' -sim.replay=%s", c.args, c.test, file)
 		out, err := shell(t, dir, command).CombinedOutput()
 		if err != nil {
 			t.Errorf("%s: %v", command, err)
 		}
-		wantPatterns(t, string(out), `\nringtail: the replay of `+test+`: no decision has matched.*\n$`)
+		wantPatterns(t, string(out), `\nringtail: the replay of `+c.test+`: no decision has matched.*\n$`)
 	}
 }

@@ -100,13 +100,15 @@ var ownStart = take(startVariable)
 func startValue(start time.Time) string { return strconv.FormatInt(start.UnixNano(), 10) }
 
 // restartAt executes the test binary again, unless its init functions have seen this time.
+// It passes resultsFile on, because the new process reports a stale replay there.
 func restartAt(start time.Time) error {
 	if ownStart == startValue(start) {
 		return nil
 	}
 	binary, err := os.Executable()
 	if err == nil {
-		err = syscall.Exec(binary, append(os.Args, programArgs...), append(os.Environ(), startVariable+"="+startValue(start)))
+		env := append(os.Environ(), startVariable+"="+startValue(start), resultsVariable+"="+resultsFile)
+		err = syscall.Exec(binary, append(os.Args, programArgs...), env)
 	}
 	return fmt.Errorf("starting the test binary at the time of the decisions: %w", err)
 }

@@ -13,8 +13,11 @@ import (
 	"testing"
 )
 
-// resultsFile is the file from which "ringtail sim test" makes its summary, or "".
-var resultsFile = take("RINGTAIL_SIM_RESULTS")
+// resultsVariable has the name of the file from which "ringtail sim test" makes its summary.
+const resultsVariable = "RINGTAIL_SIM_RESULTS"
+
+// resultsFile is the value of resultsVariable, or "".
+var resultsFile = take(resultsVariable)
 
 // SurveyExisting is [Survey] and [Result.Conclude] for a test of -sim.all. It also reports the subtests that have run
 // in the children, and records the result for the summary of all packages.
