@@ -20,10 +20,15 @@ type subnet struct {
 }
 
 func forEachSubnet(t *testing.T, f func(t *testing.T, s subnet)) {
+	neighbors := testenv.Size(300, 1000, 1000)
+	if testenv.Race {
+		// One host has all these addresses, and gVisor's search among them takes linear time.
+		neighbors = 300
+	}
 	for family, host := range map[string]string{"IPv4": "10.77.0.1/16", "IPv6": "fd77::1/64"} {
 		s := subnet{host: netip.MustParsePrefix(host)}
 		a := s.host.Addr()
-		for range testenv.Size(300, 1000, 1000) {
+		for range neighbors {
 			a = a.Next()
 			s.neighbors = append(s.neighbors, netip.PrefixFrom(a, s.host.Bits()))
 		}
