@@ -155,9 +155,6 @@ func TestOnlyALoneSegmentCompletesItsReadAtOnce(t *testing.T) {
 				if atEnd := string(r.memory[:r.n]); atOnce != test.atOnce || atEnd != test.atEnd {
 					t.Errorf("%+v: the read had %q at once, and %q at the end", test, atOnce, atEnd)
 				}
-				if s.flow.QueueRead(r) {
-					t.Errorf("%+v: the rest of the request waits for a round", test)
-				}
 			})
 			return isExact
 		})

@@ -22,7 +22,7 @@ func TestFlowIsReusedOnlyAfterItsOwnerGivesItUp(t *testing.T) {
 	if first.Flow == kept.Flow {
 		t.Fatal("two sockets have the same flow")
 	}
-	stale := first.waitingSince(0)
+	stale := queuedFlow{waitingFlow: first.waitingSince(0)}
 	first.giveUp()
 	client, second := r.connect()
 	if second.Flow != stale.flow {
@@ -33,7 +33,7 @@ func TestFlowIsReusedOnlyAfterItsOwnerGivesItUp(t *testing.T) {
 	client.write([]byte("request"))
 	r.turn(r.client, tcpconn.AckLater)
 	r.server.br.Receive(64, false)
-	if w := second.waitingSince(0); w.withFilledRead() == nil || w.withPendingAck() == nil {
+	if w := r.server.set.queue.Items()[0]; w.withFilledRead() == nil || w.withPendingAck() == nil {
 		t.Fatal("the request has not arrived")
 	}
 	if stale.withFilledRead() != nil || stale.withPendingAck() != nil {

@@ -1,0 +1,170 @@
+package tcpflow
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// newRead returns a read of up to n bytes.
+func newRead(n int) *opReader {
+	return &opReader{Request: api.Request{Bufs: [][]byte{make([]byte, n)}}, Done: func(*api.Op) {}}
+}
+
+// send writes n bytes, and lets a millisecond pass after they have arrived.
+func (r *rig) send(client *socket, n int) {
+	client.write(make([]byte, n))
+	r.pass(time.Millisecond)
+}
+
+// saturate stops the server from completing reads, and leaves a read of that connection in its queue.
+func (r *rig) saturate(client, server *socket) *opReader {
+	r.server.readQuota = 0
+	read := newRead(10)
+	server.BeginRead(read)
+	r.send(client, 10)
+	return read
+}
+
+// dialLater opens a connection that the server does not accept, and lets a millisecond pass.
+func (r *rig) dialLater() *socket {
+	client := r.dial(r.client.set.NewEndpoint())
+	r.pass(time.Millisecond)
+	return client
+}
+
+func TestNewConnectionWaitsBeforeItsAccept(t *testing.T) {
+	r := newRig(t, plenty)
+	earlyClient, early := r.connect()
+	lateClient, late := r.connect()
+	r.dialLater() // before the server is saturated
+	earlyRead := r.saturate(earlyClient, early)
+	r.send(r.dialLater(), 100)
+	r.dialLater()
+	lateRead := r.saturate(lateClient, late)
+	r.accept()
+
+	r.server.set.CompleteReads(1)
+	if earlyRead.N == 0 || r.listener.HasUnaccepted() || r.listener.Accept() != nil {
+		t.Fatal("a new connection has overtaken an older read")
+	}
+	r.server.set.CompleteReads(1)
+	first := r.accept()
+	if r.listener.HasUnaccepted() || lateRead.N > 0 {
+		t.Error("a new connection does not count towards the quota")
+	}
+	if first.Unread() != 100 || first.QueueRead(newRead(100)) {
+		t.Error("the first request waits a second time")
+	}
+
+	r.server.set.CompleteReads(2)
+	r.accept()
+	r.dialLater()
+	if lateRead.N == 0 || !r.listener.HasUnaccepted() {
+		t.Error("a new connection waits although no read does")
+	}
+}
+
+func TestClosingListenerResetsHeldConnections(t *testing.T) {
+	r := newRig(t, plenty)
+	r.saturate(r.connect())
+	held := r.dialLater()
+	r.listener.stopListening()
+	r.run()
+	if held.conn.State() != tcpconn.Failed || r.server.set.Unaccepted().Len() > 0 {
+		t.Errorf("the client's state is %v", held.State())
+	}
+
+	// The entry of that connection is still in the queue, and must not release another connection.
+	r.listener.Listen(r.port.(*tcp.Endpoint), 8, new(socket))
+	r.dialLater()
+	if n, more := r.server.set.CompleteReads(2); n != 2 || more {
+		t.Errorf("CompleteReads has returned %d and %v for one read and one connection", n, more)
+	}
+	r.accept()
+}
+
+func TestBytesWaitOnce(t *testing.T) {
+	for name, test := range map[string]struct {
+		// prepare leaves bytes in the server's buffer. It calls saturate once.
+		prepare func(r *rig, client, server *socket, saturate func())
+		waits   bool
+	}{
+		"a reply that has arrived while its reader waited for another connection": {
+			prepare: func(r *rig, client, _ *socket, saturate func()) {
+				saturate()
+				r.send(client, 10)
+			},
+		},
+		"the rest of a message": {
+			prepare: func(r *rig, client, server *socket, saturate func()) {
+				r.server.readQuota = 0
+				server.BeginRead(newRead(5))
+				r.send(client, 10)
+				saturate()
+				r.server.set.CompleteReads(1)
+			},
+		},
+		"the rest of an eager read": {
+			prepare: func(r *rig, client, server *socket, saturate func()) {
+				saturate()
+				server.BeginEagerRead(newRead(5))
+				r.send(client, 10)
+			},
+		},
+		"the request after a read": {
+			prepare: func(r *rig, client, server *socket, saturate func()) {
+				saturate()
+				r.send(client, 10)
+				server.read()
+				r.send(client, 10)
+			},
+			waits: true,
+		},
+		"the request after an eager read": {
+			prepare: func(r *rig, client, server *socket, saturate func()) {
+				saturate()
+				server.BeginEagerRead(newRead(10))
+				r.send(client, 10)
+				r.send(client, 10)
+			},
+			waits: true,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, plenty)
+			otherClient, other := r.connect()
+			client, server := r.connect()
+			r.pass(time.Millisecond)
+			test.prepare(r, client, server, func() { r.saturate(otherClient, other) })
+			if server.Unread() == 0 {
+				t.Fatal("no bytes are buffered")
+			}
+			if waits := server.QueueRead(newRead(10)); waits != test.waits {
+				t.Errorf("QueueRead has returned %v", waits)
+			}
+		})
+	}
+}
+
+func TestQueueDelay(t *testing.T) {
+	r := newRig(t, plenty)
+	client, server := r.connect()
+	check := func(state string, want time.Duration) {
+		t.Helper()
+		if got := r.server.set.QueueDelay(); got != want {
+			t.Errorf("%s, the delay is %v, want %v", state, got, want)
+		}
+	}
+	check("at first", 0)
+	r.saturate(client, server)
+	r.dialLater()
+	check("with a read and a connection", 2*time.Millisecond)
+	server.EndReader()
+	check("after the read has ended", time.Millisecond)
+	r.listener.stopListening()
+	check("after the listener has closed", 0)
+}
