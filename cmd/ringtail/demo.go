@@ -89,7 +89,7 @@ func newDemo(con console) *cobra.Command {
 	d := demo{con: con}
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Run one server on five devices, and find a bug in a simulation",
+		Short: "Run one server on up to five devices, and find a bug in a simulation",
 		Long: `Demo takes a few seconds. It needs no root, leaves this machine's network as it is, and sends
 no packet to another machine.
 
