@@ -3,6 +3,8 @@ package logqueue
 import (
 	"fmt"
 	"log/slog"
+	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -112,6 +114,51 @@ func TestRecordsThatStartNoGoroutine(t *testing.T) {
 			out.expect(t, "time=0s level=INFO msg=queued")
 		})
 	}
+}
+
+// A fatalOutput ends the goroutine that logs the message "fatal", as t.Fatal does.
+type fatalOutput struct{ messages []string }
+
+func (o *fatalOutput) Write(line []byte) (int, error) {
+	_, message, _ := strings.Cut(strings.TrimSpace(string(line)), "msg=")
+	o.messages = append(o.messages, message)
+	if message == "fatal" {
+		runtime.Goexit()
+	}
+	return len(line), nil
+}
+
+func TestHandlerEndsItsGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out fatalOutput
+		log, queue := Wrap(slog.New(slog.NewTextHandler(&out, nil)))
+		want := []string{"fatal", "later", "fatal"}
+		for _, message := range want {
+			log.Info(message)
+		}
+		queue.Wait()
+		if !slices.Equal(out.messages, want) {
+			t.Errorf("the log has %q, want %q", out.messages, want)
+		}
+	})
+}
+
+func TestHandlerEndsTheCallerOfAManualQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out fatalOutput
+		log, queue := WrapManual(slog.New(slog.NewTextHandler(&out, nil)))
+		log.Info("fatal")
+		log.Info("later")
+		go queue.Flush()
+		synctest.Wait()
+		if want := []string{"fatal"}; !slices.Equal(out.messages, want) {
+			t.Errorf("after Flush the log has %q, want %q", out.messages, want)
+		}
+		queue.Wait()
+		if want := []string{"fatal", "later"}; !slices.Equal(out.messages, want) {
+			t.Errorf("after Wait the log has %q, want %q", out.messages, want)
+		}
+	})
 }
 
 func TestLoggersThatNeedNoQueue(t *testing.T) {
