@@ -69,6 +69,8 @@ func (s subnet) dialAll(t *testing.T, host *ringtail.Host, ln net.Listener) {
 	}
 }
 
+// The link's queue drops most of the first requests for MAC addresses, so the dials depend on the
+// pacing of the repeats.
 func TestDialsToManyNeighbors(t *testing.T) {
 	forEachSubnet(t, func(t *testing.T, s subnet) {
 		for _, cfg := range []ringtail.Config{{TCP: "ringtail", Cores: 1}, {TCP: "ringtail", Cores: 4}, {TCP: "gvisor", Cores: 1}} {
@@ -76,7 +78,7 @@ func TestDialsToManyNeighbors(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					open := func(cfg ringtail.Config, addrs ...netip.Prefix) *ringtail.Host {
 						cfg.HAL = "loopback:neighbors"
-						cfg.Faults = "delay=100us"
+						cfg.Faults = "delay=100us,rate=1gbit,queue=50"
 						cfg.Addrs = addrs
 						h, err := ringtail.Open(cfg)
 						if err != nil {
