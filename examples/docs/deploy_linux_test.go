@@ -35,6 +35,9 @@ func testDeploy(t *testing.T, s *shell) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			if d.shared {
+				testenv.NeedReuseportFix(t)
+			}
 			d.check(&shell{t: t, bin: s.bin, page: s.page, root: true})
 		})
 	}

@@ -33,7 +33,7 @@ func inspect(c Config) (facts []hal.Fact, err error) {
 			facts = append(facts, check())
 		}
 		if c.sharesAddr {
-			facts = append(facts, i.tracking())
+			facts = append(facts, i.tracking(), netif.ReuseportFact())
 		}
 		return nil
 	})

@@ -43,6 +43,9 @@ type machine struct {
 
 func newMachine(t *testing.T, m mode) *machine {
 	testenv.Need(t, "packet", netlab.Available())
+	if m == kernelAddrs {
+		testenv.NeedReuseportFix(t)
+	}
 	lab := netlab.New(t)
 	l := &link{T: t, hal: "packet:rt0", program: lab.Namespace("program"), client: lab.Namespace("client")}
 	device := netlab.Port{NS: l.program, Name: "rt0"}

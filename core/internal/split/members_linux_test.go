@@ -35,6 +35,7 @@ func TestMembersComeAndGo(t *testing.T) {
 	}
 	testenv.Need(t, "packet", netlab.Available())
 	testenv.Programs(t, "packet", "nft")
+	testenv.NeedReuseportFix(t)
 	slots := make(chan struct{}, 8) // the seeds mostly wait, so more of them run at a time than t.Parallel would allow
 	var seeds sync.WaitGroup
 	for seed := range testenv.Size(0, testenv.FullSize(4, 16), 200) {
@@ -104,6 +105,7 @@ type member struct {
 	cmd      *exec.Cmd
 	commands io.WriteCloser
 	replies  *bufio.Reader
+	log      *bytes.Buffer // complete once the process has exited
 	listens  bool
 	conn     net.Conn // an open connection to the process, or nil
 }
@@ -165,8 +167,10 @@ func newMachine(t *testing.T, seed uint64) *machine {
 	return m
 }
 
-func (m *machine) start(device string) *member {
-	cmd := m.inside.Command(os.Args[0], "-test.run=^TestMembersComeAndGo$")
+// start starts a member. wrapper is a command line that executes its further arguments, or is empty.
+func (m *machine) start(device string, wrapper ...string) *member {
+	command := append(wrapper, os.Args[0], "-test.run=^TestMembersComeAndGo$")
+	cmd := m.inside.Command(command[0], command[1:]...)
 	cmd.Env = append(os.Environ(), memberVariable+"="+device)
 	var log bytes.Buffer
 	cmd.Stderr = &log
@@ -175,7 +179,7 @@ func (m *machine) start(device string) *member {
 	replies, err := cmd.StdoutPipe()
 	check(m.t, err)
 	check(m.t, cmd.Start())
-	p := &member{cmd: cmd, commands: commands, replies: bufio.NewReader(replies)}
+	p := &member{cmd: cmd, commands: commands, replies: bufio.NewReader(replies), log: &log}
 	m.t.Cleanup(func() {
 		p.kill()
 		p.loseClient()

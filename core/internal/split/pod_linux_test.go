@@ -17,7 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// A pod is the network of this process, when TestPod has started it. The host shares eth0, which leads
+// A pod is the network of this process, when runInPod has started it. The host shares eth0, which leads
 // to the node. eth1 leads to another network, and lo has the address virtual4.
 type pod struct {
 	config      ringtail.Config
@@ -35,16 +35,14 @@ const (
 
 // TestPod runs podTests in a process whose threads are all in the pod's namespace.
 func TestPod(t *testing.T) {
-	if fields := strings.Fields(os.Getenv(podVariable)); len(fields) == 4 {
-		p := pod{node: namespace(fields[0]), other: namespace(fields[1])}
-		p.config = ringtail.Config{HAL: fields[2], KernelAddrs: true}
-		p.config.Cores, _ = strconv.Atoi(fields[3])
+	if p, ok := ownPod(); ok {
 		for _, test := range podTests {
 			t.Run(test.name, func(t *testing.T) { test.run(t, p) })
 		}
 		return
 	}
 	testenv.FullOnly(t, "the whole suite in three pods")
+	testenv.NeedReuseportFix(t)
 	for _, variant := range []struct {
 		name, driver, spec string
 		cores              int
@@ -57,19 +55,37 @@ func TestPod(t *testing.T) {
 		t.Run(variant.name, func(t *testing.T) {
 			t.Parallel()
 			testenv.Need(t, variant.driver, netlab.Available())
-			inside, node, other := newPod(t)
-			cmd := inside.Command("setpriv", "--bounding-set="+variant.capabilities, os.Args[0], "-test.run=^TestPod$",
-				"-test.v", fmt.Sprint("-ringtail.long=", testenv.Long()))
-			if deadline, ok := t.Deadline(); ok {
-				// A child that hangs must time out first, so that its output and its stacks are shown.
-				cmd.Args = append(cmd.Args, fmt.Sprint("-test.timeout=", time.Until(deadline)*9/10))
-			}
-			cmd.Env = append(os.Environ(), fmt.Sprint(podVariable, "=", node.Path(), " ", other.Path(), " ", variant.spec, " ", variant.cores))
-			out, err := cmd.CombinedOutput()
-			t.Logf("%s", out)
-			check(t, err)
+			command := []string{"setpriv", "--bounding-set=" + variant.capabilities, os.Args[0], "-test.run=^TestPod$"}
+			runInPod(t, variant.spec, variant.cores, command)
 		})
 	}
+}
+
+// runInPod runs a command line that ends with this test binary and its flags, in a new pod.
+func runInPod(t *testing.T, spec string, cores int, command []string) {
+	inside, node, other := newPod(t)
+	cmd := inside.Command(command[0], command[1:]...)
+	cmd.Args = append(cmd.Args, "-test.v", fmt.Sprint("-ringtail.long=", testenv.Long()))
+	if deadline, ok := t.Deadline(); ok {
+		// A child that hangs must time out first, so that its output and its stacks are shown.
+		cmd.Args = append(cmd.Args, fmt.Sprint("-test.timeout=", time.Until(deadline)*9/10))
+	}
+	cmd.Env = append(os.Environ(), fmt.Sprint(podVariable, "=", node.Path(), " ", other.Path(), " ", spec, " ", cores))
+	out, err := cmd.CombinedOutput()
+	t.Logf("%s", out)
+	check(t, err)
+}
+
+// ownPod returns the pod of this process. ok is false unless runInPod has started the process.
+func ownPod() (p pod, ok bool) {
+	fields := strings.Fields(os.Getenv(podVariable))
+	if len(fields) != 4 {
+		return pod{}, false
+	}
+	p = pod{node: namespace(fields[0]), other: namespace(fields[1])}
+	p.config = ringtail.Config{HAL: fields[2], KernelAddrs: true}
+	p.config.Cores, _ = strconv.Atoi(fields[3])
+	return p, true
 }
 
 func newPod(t *testing.T) (inside, node, other *netlab.Namespace) {

@@ -52,6 +52,9 @@ func TestRealDevices(t *testing.T) {
 
 // runInLab connects two namespaces as config needs it, and runs the test again in the first one.
 func runInLab(t *testing.T, config ringtail.Config) {
+	if config.KernelAddrs {
+		testenv.NeedReuseportFix(t)
+	}
 	lab := netlab.New(t)
 	near := netlab.Port{NS: lab.Namespace("program"), Name: "near"}
 	far := netlab.Port{NS: lab.Namespace("peer"), Name: "far", Addrs: texts(peerAddrs)}

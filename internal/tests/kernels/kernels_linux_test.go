@@ -19,6 +19,9 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/internal/base/kernelbug"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 var inPod = []string{"RINGTAIL_HAL=packet:eth0", "RINGTAIL_ADDR=kernel"}
@@ -37,6 +40,9 @@ func TestVLAN(t *testing.T) {
 		{name: "pod", spec: "packet:eth0", addr: "kernel", isInPod: true, targets: []string{podAddr}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if c.addr == "kernel" && c.spec != "kernel:" {
+				testenv.NeedReuseportFix(t)
+			}
 			n := newNetwork(t)
 			ns := n.pod
 			if !c.isInPod {
@@ -53,9 +59,17 @@ func TestVLAN(t *testing.T) {
 	}
 }
 
+// inFallback returns how many of a host's connections the kernel must carry: all if it is unfixed, and otherwise none.
+func inFallback(conns int) int {
+	if kernelbug.Status() == kernelbug.Unfixed {
+		return conns
+	}
+	return 0
+}
+
 func TestHello(t *testing.T) {
 	n := newNetwork(t)
-	n.start(asUser(n.pod, packetCapabilities, "hello", "--hal", "packet:eth0", "--addr", "kernel"))
+	server := n.start(asUser(n.pod, packetCapabilities, "hello", "--hal", "packet:eth0", "--addr", "kernel"))
 	c, err := n.dial(podAddr + ":8080")
 	n.check(err)
 	got, err := exchange(c, request(0))
@@ -63,13 +77,20 @@ func TestHello(t *testing.T) {
 	if want := fmt.Sprintln("hello", c.LocalAddr()); got != want {
 		t.Errorf("the response is %q, want %q", got, want)
 	}
-	n.wantInKernel(n.pod, 0)
+	n.wantInKernel(n.pod, inFallback(1))
+	if kernelbug.Status() == kernelbug.Unfixed {
+		server.waitForLog(t, kernelbug.Cause)
+		if listeners := n.pod.Run("ss", "--no-header", "--tcp", "--listening"); strings.Count(listeners, "\n") != 1 {
+			t.Errorf("the port has a sink, and so a BPF program:\n%s", listeners)
+		}
+	}
 }
 
 // Many clients connect at once, and each sends about as much as a TLS ClientHello. The test limits the packets that
 // the device loses. It only reports retransmissions, because an emulated server is slow enough to cause some.
 func TestBurst(t *testing.T) {
 	const clients, size = 1000, 1800
+	testenv.NeedReuseportFix(t)
 	n := newNetwork(t)
 	if limit := strings.TrimSpace(readFile(t, "/proc/sys/net/core/rmem_max")); limit != "212992" {
 		t.Fatalf("net.core.rmem_max is %s, which is not the default of the old kernels", limit)
@@ -163,7 +184,7 @@ func TestRestart(t *testing.T) {
 	n.check(err)
 	_, err = io.ReadFull(unfinished, make([]byte, len("HTTP/1.1 100 Continue\r\n\r\n")))
 	n.check(err)
-	n.wantInKernel(n.pod, 0)
+	n.wantInKernel(n.pod, inFallback(1))
 
 	stop := n.keepConnecting()
 	successor := n.startServer(n.pod, inPod...)
@@ -177,7 +198,7 @@ func TestRestart(t *testing.T) {
 		_, err := n.visit(successor, podAddr, size)
 		n.check(err)
 	}
-	n.wantInKernel(n.pod, 0)
+	n.wantInKernel(n.pod, inFallback(10))
 }
 
 // keepConnecting sends one request after the other to the pod, each on a new connection, until stop is called.
@@ -228,6 +249,9 @@ func TestDrivers(t *testing.T) {
 	n.wantMention(noAFXDP, isBefore(5, 18), "drivers", "afxdp:pod0")
 	n.wantMention(noAFXDP, isBefore(5, 18), "ping", "-c", "1", "--hal", "afxdp:pod0", "--addr", "10.77.1.3/24", podAddr)
 	n.wantMention("no UDP GSO", isBefore(6, 2), "drivers", "packet:pod0")
+	isUnfixed := kernelbug.Status() == kernelbug.Unfixed
+	n.wantMention(kernelbug.Cause, isUnfixed, "drivers")
+	n.wantMention(kernelbug.Cause, isUnfixed, "drivers", "packet:pod0?addr=kernel")
 }
 
 // wantMention runs the command ringtail on the node, and checks whether its output has a text.

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/base/kernelbug"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -50,6 +51,9 @@ const (
 
 func newNetwork(t *testing.T) *network {
 	testenv.Need(t, "packet", netlab.Available())
+	if kernelbug.Status() == kernelbug.Unknown {
+		t.Fatal("/proc/kallsyms is hidden, so a host could crash this kernel")
+	}
 	lab := netlab.New(t)
 	n := &network{t: t, client: lab.Namespace("client"), node: lab.Namespace("node"), pod: lab.Namespace("pod")}
 	lab.Veth(netlab.Port{NS: n.client, Name: "trunk"}, netlab.Port{NS: n.node, Name: "trunk"})

@@ -41,6 +41,7 @@ var (
 )
 
 func TestPods(t *testing.T) {
+	testenv.NeedReuseportFix(t)
 	for name, setUp := range networks {
 		for _, d := range []device{packet, afxdp} {
 			if name == "ipvlan" && d.name == "afxdp" {

@@ -87,6 +87,7 @@ func runGoTests(t *testing.T, program, dir, mode string, skip []string) string {
 	lab := netlab.New(t)
 	device := netlab.Port{NS: lab.Namespace("tests"), Name: "rt0"}
 	if mode == "kernel" {
+		testenv.NeedReuseportFix(t)
 		device.Addrs = []string{"10.77.0.2/24", "fd77::2/64"}
 	}
 	lab.Veth(device, netlab.Port{NS: lab.Namespace("peer"), Name: "peer0"})
