@@ -101,6 +101,8 @@ type Request struct {
 	// length 0 needs no call. Alloc is called under the transport's lock, so it must only allocate.
 	// A transport may also call it before the bytes have arrived. If the read then receives none, a
 	// call with n = 0 takes the buffers back.
+	//
+	// With Alloc, an idle connection that has a pending read holds no receive memory.
 	Alloc func(op *Op, n int) [][]byte
 	Max   int // if positive, the limit of that n
 
