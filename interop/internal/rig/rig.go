@@ -97,7 +97,7 @@ type kind struct {
 	open  func(t *testing.T) (server, client End)
 }
 
-// kinds are the rows of the table in the README.
+// kinds are the configurations in which [Each] runs a test.
 var kinds = []kind{
 	{"kernel", false, func(t *testing.T) (server, client End) { return kernel(), kernel() }},
 	{"loopback", false, func(t *testing.T) (server, client End) {
