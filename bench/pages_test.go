@@ -27,7 +27,7 @@ func TestPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	manual := r.Manual()
-	manual["cores"] = cores.Scaling()
+	manual["cores"] = cores.ScalingInManual(r)
 	for page, blocks := range map[string]map[string]string{"../docs/reference/benchmarks.md": manual, "../README.md": r.Readme()} {
 		data, err := os.ReadFile(page)
 		if err != nil {

@@ -83,13 +83,19 @@ func (r Row) shortWork() string { return strings.Replace(r.Work, string(r.table)
 // Scaling returns the table of a result of the program cores, in Markdown. The ratios compare one
 // host with as many processes as it has cores, so the rate of one core is the mean of those
 // processes.
-func (r *Result) Scaling() string {
+func (r *Result) Scaling() string { return r.scaling("") }
+
+// ScalingInManual is like Scaling, but omits the machine if the manual names it for the tables of
+// stacks.
+func (r *Result) ScalingInManual(stacks *Result) string { return r.scaling(stacks.usualMachine()) }
+
+func (r *Result) scaling(knownMachine string) string {
 	s := fmt.Sprintf("| workload | 1 core | %d cores | efficiency (quartiles) |\n|---|---|---|---|\n", r.Cores)
 	for _, ratio := range r.Ratios {
 		one, all := ratio.MedianRound[1]/float64(r.Cores), ratio.MedianRound[0]
 		s += fmt.Sprintf("| %s | %s | %s | %s |\n", ratio.Workload, ratio.amount(one), ratio.amount(all), ratio.text())
 	}
-	return s + "\n" + notes(r.Ratios, "")
+	return s + "\n" + notes(r.Ratios, knownMachine)
 }
 
 // headline is the row on the first screen of README.md.
