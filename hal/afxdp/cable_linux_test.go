@@ -6,9 +6,14 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/features"
 	"go.uber.org/goleak"
+	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -56,7 +61,19 @@ var available = sync.OnceValue(func() error {
 	if err := netlab.Available(); err != nil {
 		return err
 	}
-	return probe()
+	return kernelSupport()
+})
+
+// kernelSupport returns an error if the kernel or the process's capabilities rule out AF_XDP. Unlike
+// probe, it does not load the filter, because a bug in the filter must fail the tests, not skip them.
+var kernelSupport = sync.OnceValue(func() error {
+	if missing := netif.Missing("CAP_NET_RAW", "CAP_NET_ADMIN", "CAP_BPF"); missing != nil {
+		return fmt.Errorf("the process lacks %s", strings.Join(missing, ", "))
+	}
+	if err := netif.CheckFamilies(unix.AF_XDP, unix.AF_PACKET, unix.AF_NETLINK); err != nil {
+		return err
+	}
+	return features.HaveProgramHelper(ebpf.XDP, asm.FnXdpLoadBytes)
 })
 
 // open opens the near end of a cable with the keys of a spec. Unless they include gso, the device

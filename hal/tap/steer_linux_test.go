@@ -35,8 +35,10 @@ func TestSteer(t *testing.T) {
 	}
 }
 
+// needBPF loads a trivial program, because a bug in the steering program must fail a test, not skip it.
 func needBPF(t *testing.T) {
-	program, err := loadSocketFilter(steeringProgram())
+	returnZero := []instruction{{code: unix.BPF_ALU64 | unix.BPF_MOV}, {code: unix.BPF_JMP | unix.BPF_EXIT}}
+	program, err := loadSocketFilter(returnZero)
 	testenv.Need(t, "afxdp", err) // that feature needs CAP_BPF too
 	unix.Close(program)
 }
