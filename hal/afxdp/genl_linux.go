@@ -25,8 +25,11 @@ type genlHeader [nl.SizeofGenlmsg]byte
 func (h genlHeader) Len() int          { return len(h) }
 func (h genlHeader) Serialize() []byte { return h[:] }
 
-// genlQuery sends one request to a family and returns the attributes of the answer, or nil if
-// there is none.
+// A genlQuerier sends one request to a family and returns the attributes of the answer, or nil if
+// there is none. Tests imitate a NIC with it, because no virtual interface reports a ring.
+type genlQuerier func(family string, command uint8, about *nl.RtAttr) map[uint16][]byte
+
+// genlQuery is the [genlQuerier] that asks the kernel.
 func genlQuery(family string, command uint8, about *nl.RtAttr) map[uint16][]byte {
 	// The library's function for this has the short header, too.
 	name := nl.NewRtAttr(nl.GENL_CTRL_ATTR_FAMILY_NAME, nl.ZeroTerminated(family))
@@ -73,10 +76,10 @@ func toInt(b []byte) int {
 
 // queuesOf returns how many queues an interface has for both directions, as ethtool -l shows,
 // and how many it could have. An interface may have been created with more than it uses.
-func queuesOf(a *netlink.LinkAttrs) (now, most int) {
+func queuesOf(query genlQuerier, a *netlink.LinkAttrs) (now, most int) {
 	about := nl.NewRtAttr(unix.ETHTOOL_A_CHANNELS_HEADER|unix.NLA_F_NESTED, nil)
 	about.AddRtAttr(unix.ETHTOOL_A_HEADER_DEV_INDEX, nl.Uint32Attr(uint32(a.Index)))
-	ch := genlQuery("ethtool", unix.ETHTOOL_MSG_CHANNELS_GET, about)
+	ch := query("ethtool", unix.ETHTOOL_MSG_CHANNELS_GET, about)
 	count := func(common, rx uint16) int { // the number for tx follows that for rx
 		return toInt(ch[common]) + min(toInt(ch[rx]), toInt(ch[rx+1]))
 	}
@@ -102,20 +105,20 @@ func rxRingsOf(name string) int {
 
 // rxSlotsOf returns how many slots the receive ring of each queue has, as ethtool -g shows, or 0 if
 // the interface has none.
-func rxSlotsOf(index int) int {
+func rxSlotsOf(query genlQuerier, index int) int {
 	about := nl.NewRtAttr(unix.ETHTOOL_A_RINGS_HEADER|unix.NLA_F_NESTED, nil)
 	about.AddRtAttr(unix.ETHTOOL_A_HEADER_DEV_INDEX, nl.Uint32Attr(uint32(index)))
-	return toInt(genlQuery("ethtool", unix.ETHTOOL_MSG_RINGS_GET, about)[unix.ETHTOOL_A_RINGS_RX])
+	return toInt(query("ethtool", unix.ETHTOOL_MSG_RINGS_GET, about)[unix.ETHTOOL_A_RINGS_RX])
 }
 
 // stripsVLANTags reports whether an interface removes VLAN tags from received frames:
 // rx-vlan-offload of ethtool -k.
-func stripsVLANTags(index int) bool {
+func stripsVLANTags(query genlQuerier, index int) bool {
 	const rxVLAN = 8 // NETIF_F_HW_VLAN_CTAG_RX_BIT
 	about := nl.NewRtAttr(unix.ETHTOOL_A_FEATURES_HEADER|unix.NLA_F_NESTED, nil)
 	about.AddRtAttr(unix.ETHTOOL_A_HEADER_DEV_INDEX, nl.Uint32Attr(uint32(index)))
 	about.AddRtAttr(unix.ETHTOOL_A_HEADER_FLAGS, nl.Uint32Attr(unix.ETHTOOL_FLAG_COMPACT_BITSETS))
-	active, err := nl.ParseRouteAttr(genlQuery("ethtool", unix.ETHTOOL_MSG_FEATURES_GET, about)[unix.ETHTOOL_A_FEATURES_ACTIVE])
+	active, err := nl.ParseRouteAttr(query("ethtool", unix.ETHTOOL_MSG_FEATURES_GET, about)[unix.ETHTOOL_A_FEATURES_ACTIVE])
 	if err != nil {
 		return false
 	}
@@ -140,13 +143,13 @@ const (
 )
 
 // featuresOf reads the features of an interface: NETDEV_CMD_DEV_GET.
-func featuresOf(index int) xdpFeatures {
+func featuresOf(query genlQuerier, index int) xdpFeatures {
 	const (
 		devGet   = 1
 		ifindex  = 1
 		features = 3
 	)
-	dev := genlQuery("netdev", devGet, nl.NewRtAttr(ifindex, nl.Uint32Attr(uint32(index))))
+	dev := query("netdev", devGet, nl.NewRtAttr(ifindex, nl.Uint32Attr(uint32(index))))
 	if f, ok := dev[features]; ok {
 		return xdpFeatures(toInt(f))
 	}
