@@ -18,7 +18,7 @@ const (
 const (
 	dontFragment, moreFragments  = 0x4000, 0x2000
 	fin, syn, rst, ack, urg, ece = 0x01, 0x02, 0x04, 0x10, 0x20, 0x40
-	cwr                          = 0x80
+	psh, cwr                     = 0x08, 0x80
 )
 
 // The ICMPv6 types of neighbour discovery (RFC 4861).

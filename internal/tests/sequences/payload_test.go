@@ -20,11 +20,12 @@ var pattern = func() []byte {
 }()
 
 // fill overwrites the payload of p with a part of pattern, if the program may read it. In a stream,
-// the sequence number selects the part, so that overlapping segments agree.
+// the sequence number selects the part, so that overlapping segments agree. The ports and the
+// addresses shift the part, so that different connections disagree.
 func fill(p packet) {
 	switch f := familyOf(p.dst); {
 	case p.is(tcp):
-		at := p.seq() + 1000*uint32(p.srcPort())
+		at := p.seq() + uint32(1000*p.srcPort()+300*p.dstPort()+70*lastByte(p.src)+20*lastByte(p.dst))
 		if p.flags()&syn != 0 {
 			at++
 		}
@@ -33,6 +34,8 @@ func fill(p packet) {
 		copy(p.payload(), pattern[p.id:])
 	}
 }
+
+func lastByte(a netip.Addr) int { return int(a.As16()[15]) }
 
 // hasFormat reports whether the datagrams for a port carry DNS or DHCP instead of pattern.
 func hasFormat(port int) bool {
