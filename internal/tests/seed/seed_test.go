@@ -35,8 +35,8 @@ func TestSeedRepeatsFrames(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	seeds, runs := testenv.Size(2, 3, 20), testenv.Size(1, 2, 100)
 	for name, program := range map[string]echoProgram{"queues": echoOnQueues, "server": echoOnServer, "net": echoOnNet, "HTTP": echoOnHTTP} {
-		for family, addrs := range map[string]string{"IPv4": "10.0.0.%d/24", "IPv6": "fd00::%d/64"} {
-			t.Run(name+"/"+family, func(t *testing.T) {
+		for kind, link := range links {
+			t.Run(name+"/"+kind, func(t *testing.T) {
 				dir := t.TempDir()
 				captures := map[[sha256.Size]byte]bool{}
 				for seed := range seeds {
@@ -44,7 +44,7 @@ func TestSeedRepeatsFrames(t *testing.T) {
 					for _, procs := range []int{1, 2, 8} {
 						runtime.GOMAXPROCS(procs)
 						for range runs {
-							captures[program.capture(t, dir, addrs, uint64(seed))] = true
+							captures[program.capture(t, dir, link, uint64(seed))] = true
 						}
 					}
 					if n := len(captures) - before; n != 1 {
@@ -151,9 +151,17 @@ type echoProgram func(t *testing.T, server, client *ringtail.Host, to netip.Addr
 
 var echoSizes = []int{1, 100, 3000, 20_000, 100}
 
-// capture runs the program in a bubble, and returns the hash of both hosts' captures. addrs is the format
-// of the hosts' addresses.
-func (program echoProgram) capture(t *testing.T, dir, addrs string, seed uint64) [sha256.Size]byte {
+// A link has the spec of the hosts' devices, and the format of their addresses.
+type link struct{ spec, addrs string }
+
+var links = map[string]link{
+	"IPv4":   {"loopback:seed", "10.0.0.%d/24"},
+	"IPv6":   {"loopback:seed", "fd00::%d/64"},
+	"no GSO": {"loopback:seed?gso=off", "10.0.0.%d/24"},
+}
+
+// capture runs the program in a bubble, and returns the hash of both hosts' captures.
+func (program echoProgram) capture(t *testing.T, dir string, link link, seed uint64) [sha256.Size]byte {
 	configs := [2]ringtail.Config{
 		{Pcap: filepath.Join(dir, "server")},
 		{Pcap: filepath.Join(dir, "client"), Faults: "drop=5%,delay=10ms,rate=1gbit", Seed: seed},
@@ -161,7 +169,7 @@ func (program echoProgram) capture(t *testing.T, dir, addrs string, seed uint64)
 	synctest.Test(t, func(t *testing.T) {
 		var hosts [2]*ringtail.Host
 		for i, c := range configs {
-			c.HAL, c.Addrs, c.TCP = "loopback:seed", prefixes(fmt.Sprintf(addrs, i+1)), testenv.TCP()
+			c.HAL, c.Addrs, c.TCP = link.spec, prefixes(fmt.Sprintf(link.addrs, i+1)), testenv.TCP()
 			hosts[i] = must1(ringtail.Open(c))
 			defer hosts[i].Close()
 			must(hosts[i].Ready(t.Context()))
