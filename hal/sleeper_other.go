@@ -10,4 +10,4 @@ const canPoll = false
 // pause sleeps with the accuracy of the system's timers.
 func pause(d time.Duration) { time.Sleep(d) }
 
-func newSleeper(w waitSet) (Sleeper, error) { return newSleeperWithoutFDs(w), nil }
+func newSleeper(w waitSet) (Sleeper, error) { return newSleeperWithoutFDs(w) }

@@ -1,6 +1,7 @@
 package hal
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -43,6 +44,17 @@ type fdUse struct{ rx, tx bool }
 
 // Poller implements [spin.Sleeper].
 func (w *waitSet) Poller() *spin.Poller { return w.poller }
+
+// beginBusyPolling begins the poller if a queue asks the sleeper never to sleep.
+func (w *waitSet) beginBusyPolling() error {
+	if !w.moderation.busyPolls() {
+		return nil
+	}
+	if err := w.poller.Begin(); err != nil {
+		return fmt.Errorf("hal: %w", err)
+	}
+	return nil
+}
 
 func (w *waitSet) addDevice(d Device) error {
 	for i := range d.Info().Queues {

@@ -8,17 +8,16 @@ import (
 func TestPollerKeepsItsPWhileEnoughAreLeft(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
 	var p, other Poller
-	defer p.End()
 	for _, step := range []struct {
 		name  string
 		do    func()
 		keeps bool
 	}{
 		{"before Begin", func() {}, false},
-		{"one poller on four Ps", p.Begin, true},
+		{"one poller on four Ps", func() { begin(t, &p) }, true},
 		{"it polls for others", func() { p.ForOthers = true }, false},
 		{"it polls for itself again", func() { p.ForOthers = false }, true},
-		{"two pollers on four Ps", other.Begin, false},
+		{"two pollers on four Ps", func() { begin(t, &other) }, false},
 		{"the other has ended", other.End, true},
 		{"it has ended twice", other.End, true},
 		{"one poller on one P", func() { runtime.GOMAXPROCS(1) }, false},
@@ -29,6 +28,30 @@ func TestPollerKeepsItsPWhileEnoughAreLeft(t *testing.T) {
 		}
 		if keeps := p.keepsP(); keeps != step.keeps {
 			t.Errorf("%s: the poller keeps its P: %v", step.name, keeps)
+		}
+	}
+}
+
+// begin calls Begin, and End when the test ends.
+func begin(t *testing.T, p *Poller) *Poller {
+	t.Helper()
+	if err := p.Begin(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.End)
+	return p
+}
+
+func TestFewYieldsCheckTheKernelSockets(t *testing.T) {
+	for p, want := range map[*Poller]int{new(Poller): 0, begin(t, new(Poller)): 3} {
+		checks := 0
+		for range 3 * yieldsPerNetpoll {
+			if p.takeNetpoll() {
+				checks++
+			}
+		}
+		if checks != want {
+			t.Errorf("after Begin: %v: %d checks, want %d", p.counted.Load(), checks, want)
 		}
 	}
 }
