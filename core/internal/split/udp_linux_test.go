@@ -339,6 +339,7 @@ func testUDPFailedDevice(t *testing.T, p pod) {
 	setMAC("02:00:00:00:07:08")
 	defer setMAC(eth0.HardwareAddr.String())
 	testenv.WaitUntil(t, "the device has failed", func() bool { return host.Counters().Interfaces[0].Failure != "" })
+	check(t, host.Ready(t.Context()))
 	p.askNames(t, 53)
 	expectDatagram(t, idle, "queued")
 	go serveName(listenUDP(t, host.Net(), ":55"), "new")
