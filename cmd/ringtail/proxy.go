@@ -174,12 +174,12 @@ func (p *proxyRun) run(ctx context.Context, flags *hostFlags) error {
 		return errors.Join(busyPort(err), host.Close())
 	}
 	p.printReady(px, host)
-	err = p.serve(ctx, px)
+	err = p.serve(ctx, px, host)
 	return errors.Join(err, p.stop(px, host))
 }
 
-// serve serves until ctx ends, and reports meanwhile.
-func (p *proxyRun) serve(ctx context.Context, px *proxy.Proxy) error {
+// serve serves until ctx ends, or a listener or the device fails. It reports meanwhile.
+func (p *proxyRun) serve(ctx context.Context, px *proxy.Proxy, host *ringtail.Host) error {
 	ended := make(chan error, 1)
 	go func() { ended <- px.Serve(ctx) }()
 	var tick <-chan time.Time
@@ -192,6 +192,8 @@ func (p *proxyRun) serve(ctx context.Context, px *proxy.Proxy) error {
 		select {
 		case err := <-ended:
 			return err
+		case <-friend.Of(host).DeviceLost(): // the kernel's listeners of --forward and --socks do not fail
+			return host.Ready(ctx)
 		case <-tick:
 			p.write("report", px)
 		}

@@ -62,6 +62,9 @@ func (p *Proxy) accept(ln net.Listener, count *counters, serve func(*stream) err
 
 // isTemporary reports whether the next accept can succeed after err.
 func isTemporary(err error) bool {
+	if errors.Is(err, syscall.ENETDOWN) { // it lasts, and may wrap any error of the device
+		return false
+	}
 	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED} {
 		if errors.Is(err, e) {
 			return true

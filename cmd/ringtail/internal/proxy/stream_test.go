@@ -224,3 +224,9 @@ func TestAnswerBeforeReset(t *testing.T) {
 		}
 	}
 }
+
+func TestLostDeviceIsNotTemporary(t *testing.T) {
+	if isTemporary(errors.Join(syscall.ENETDOWN, syscall.ENOMEM)) {
+		t.Error("the accept would be repeated forever")
+	}
+}

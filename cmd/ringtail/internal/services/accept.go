@@ -15,6 +15,9 @@ const acceptPause = 100 * time.Millisecond
 
 // isTemporary reports whether the next accept can succeed after err, as in package proxy.
 func isTemporary(err error) bool {
+	if errors.Is(err, syscall.ENETDOWN) { // it lasts, and may wrap any error of the device
+		return false
+	}
 	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED} {
 		if errors.Is(err, e) {
 			return true

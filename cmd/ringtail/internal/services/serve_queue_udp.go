@@ -2,7 +2,9 @@ package services
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -28,8 +30,9 @@ func (r *run) startUDP(ctx context.Context, lib *api.LibOS, sharesPort bool) err
 	return nil
 }
 
-// echoQueue sends datagrams back, one at a time, from the address that they were sent to. The error
-// of a completion concerns only one datagram, for example from an unreachable sender.
+// echoQueue sends datagrams back, one at a time, from the address that they were sent to. Unless the
+// device has failed, the error of a completion concerns only one datagram, for example from an
+// unreachable sender.
 func echoQueue(ctx context.Context, lib *api.LibOS, qd api.QD, count *counter) error {
 	wait := func(token api.Token, err error) (api.Completion, error) {
 		if err != nil {
@@ -47,6 +50,9 @@ func echoQueue(ctx context.Context, lib *api.LibOS, qd api.QD, count *counter) e
 		pop, err := wait(lib.PopBatch(qd, batch))
 		if err != nil {
 			return err
+		}
+		if errors.Is(pop.Err, syscall.ENETDOWN) {
+			return pop.Err
 		}
 		count.rx(m.N)
 		if pop.Err != nil || m.Addr.Port() < lowestUDPPort {
