@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -23,7 +24,14 @@ func ExampleLibOS_PerCore() {
 	defer host.Close()
 	lib := host.LibOS()
 	serve := func(ln net.Listener) {
-		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+		for {
+			conn, err := ln.Accept()
+			if errors.Is(err, net.ErrClosed) {
+				return
+			}
+			if err != nil {
+				log.Fatal(err)
+			}
 			io.WriteString(conn, "hello")
 			conn.Close()
 		}

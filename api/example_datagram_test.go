@@ -2,9 +2,11 @@ package api_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net/netip"
+	"syscall"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
@@ -35,6 +37,8 @@ func ExampleLibOS_PushTo() {
 			switch {
 			case err != nil: // net.ErrClosed, after Close
 				return
+			case c.Op == api.OpPop && errors.Is(c.Err, syscall.ENETDOWN): // the device has failed for good
+				log.Fatal(c.Err)
 			case c.Op == api.OpPop && c.Err == nil:
 				server.PushTo(c.QD, c.SGA, c.From)
 			default:

@@ -149,3 +149,7 @@ func TestBusyClients(t *testing.T) {
 		}
 	})
 }
+
+func TestLostDeviceEndsTheService(t *testing.T) {
+	exampletest.LoseDevice(t, run)
+}

@@ -3,11 +3,13 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
@@ -34,6 +36,8 @@ func serve(ctx context.Context, lib *api.LibOS, addr netip.AddrPort, ready func(
 		switch {
 		case err != nil:
 			return err
+		case c.Op == api.OpAccept && errors.Is(c.Err, syscall.ENETDOWN): // the device has failed for good
+			return c.Err
 		case c.Op == api.OpAccept && c.Err != nil: // such as EMFILE, so try again later
 			fmt.Fprintln(os.Stderr, c.Err)
 			lib.Timer(ln, time.Second)

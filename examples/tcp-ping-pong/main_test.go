@@ -73,3 +73,7 @@ func TestBusyClients(t *testing.T) {
 		}
 	})
 }
+
+func TestLostDeviceEndsTheService(t *testing.T) {
+	exampletest.LoseDevice(t, run, "--listen", "[::]:7")
+}

@@ -127,3 +127,7 @@ func TestServerStartsLater(t *testing.T) {
 	answer(t, server, ":53")
 	ask(t, late, "now there is")
 }
+
+func TestLostDeviceEndsTheService(t *testing.T) {
+	exampletest.LoseDevice(t, run, "--to", "10.0.0.3:53")
+}

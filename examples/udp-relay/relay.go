@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -59,7 +60,7 @@ func (r *relay) open(addr netip.AddrPort) (err error) {
 }
 
 // serve relays until ctx ends. If a datagram cannot be sent, its completion has an error,
-// which is ignored. If an op cannot be submitted, the relay ends.
+// which is ignored. If an op cannot be submitted or the device fails, the relay ends.
 func (r *relay) serve(ctx context.Context) error {
 	for c, err := range r.lib.Completions(ctx) {
 		switch {
@@ -84,6 +85,9 @@ func (r *relay) serve(ctx context.Context) error {
 
 // toServer forwards a datagram of a client.
 func (r *relay) toServer(ctx context.Context, c api.Completion) error {
+	if errors.Is(c.Err, syscall.ENETDOWN) { // the device has failed for good
+		return c.Err
+	}
 	if c.Err != nil {
 		_, err := r.lib.Pop(r.listener)
 		return err

@@ -105,3 +105,7 @@ func uploadAcross(t *testing.T, dial func(ctx context.Context, network, addr str
 		t.Errorf("the answer is %q", got)
 	}
 }
+
+func TestLostDeviceEndsTheService(t *testing.T) {
+	exampletest.LoseDevice(t, run)
+}

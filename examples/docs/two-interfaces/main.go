@@ -91,8 +91,13 @@ func run(forward bool) error {
 		client, _ := netip.ParseAddrPort(r.RemoteAddr)
 		fmt.Fprintln(w, "hello", client.Addr())
 	})}
-	go server.Serve(ln)
-	<-ctx.Done()
+	failed := make(chan error, 1)
+	go func() { failed <- server.Serve(ln) }()
+	select {
+	case err := <-failed: // both devices have failed
+		return err
+	case <-ctx.Done():
+	}
 	limit, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	return errors.Join(server.Shutdown(limit), host.Drain(limit))

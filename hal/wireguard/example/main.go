@@ -63,9 +63,15 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	fmt.Fprintln(out, "ready:", host.Addrs())
-	go http.Serve(ln, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	hello := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintln(w, "hello", r.RemoteAddr)
-	}))
-	<-ctx.Done()
-	return nil
+	})
+	failed := make(chan error, 1)
+	go func() { failed <- http.Serve(ln, hello) }()
+	select {
+	case err := <-failed:
+		return err
+	case <-ctx.Done():
+		return nil
+	}
 }
