@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
@@ -197,6 +199,8 @@ func TestShutdownGivesUp(t *testing.T) {
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "2 connections") {
 		t.Errorf("got %v", err)
+	} else if strings.Contains(err.Error(), "UserTimeout") {
+		t.Errorf("the error advises a timeout although all bytes are acknowledged: %v", err)
 	}
 	for _, c := range []net.Conn{first, second} {
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
@@ -206,6 +210,45 @@ func TestShutdownGivesUp(t *testing.T) {
 	if err := server.Shutdown(ctx); err != nil {
 		t.Errorf("once more: %v", err)
 	}
+}
+
+// A client that vanishes or stops reading during a response makes Shutdown fail, and the remedy
+// that the error names works.
+func TestShutdownWithUnresponsiveClient(t *testing.T) {
+	for name, faults := range map[string]string{"vanished": "drop=100%", "not reading": "off"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				err := shutdownDuringResponse(t, faults, 0)
+				if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "api.UserTimeout") {
+					t.Errorf("without a UserTimeout: %v", err)
+				}
+			})
+			synctest.Test(t, func(t *testing.T) {
+				if err := shutdownDuringResponse(t, faults, 8*time.Second); err != nil {
+					t.Errorf("with a UserTimeout: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// shutdownDuringResponse returns the result of a Shutdown of 10 s, while a server with the faults
+// sends a large response that the client does not read.
+func shutdownDuringResponse(t *testing.T, faults string, userTimeout time.Duration) error {
+	server, client := openPair(t, ringtail.Config{Faults: "off"})
+	config := api.ListenConfig{Net: server.Net(), Options: []api.Option{api.UserTimeout(userTimeout)}}
+	accepted, dialed := connect(t, orPanic(config.Listen(t.Context(), "tcp", ":80")), client)
+	defer dialed.Close()
+	if err := server.SetFaults(faults); err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		defer accepted.Close()
+		accepted.Write(make([]byte, 16<<20))
+	}()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	return server.Shutdown(ctx)
 }
 
 // Close does not wait for a Shutdown.
