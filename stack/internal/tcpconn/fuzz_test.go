@@ -190,7 +190,12 @@ func (z *fuzzer) segment() {
 func (z *fuzzer) deliver(s *Segment) {
 	seq := unwrap(s.Seq, z.rcv.nxt)
 	payload := bytesAt(seq, s.Len)
-	s.Payload = [][]byte{payload[:s.Len/3], payload[s.Len/3:]}
+	s.Payload = nil
+	s.AddPiece(payload[:s.Len/3])
+	s.AddPiece(payload[s.Len/3:])
+	if s.Len%2 == 1 && s.Len <= z.RoomForRun(s) {
+		s.Joined = len(s.Payload) - 1
+	}
 	i, _ := slices.BinarySearchFunc(z.offered, seq, func(s span, at int64) int { return cmp.Compare(s.start, at) })
 	z.offered = slices.Insert(z.offered, i, span{seq, seq + int64(s.Len)})
 	z.receive(s, choose(z, 0, 0, 100, period), z.now)
