@@ -48,3 +48,22 @@ func TestStalledFinisherKeepsItsPlaceBesidePromises(t *testing.T) {
 		t.Errorf("the grant is %+v, although the buffer fits", c.grant)
 	}
 }
+
+func TestLongRequestGetsTheSizeOfTheLastOne(t *testing.T) {
+	const last = 250_000
+	for name, test := range map[string]struct{ buffered, others, want int }{
+		"a long request":          {mediumBytes, 0, bufferSize(last)},
+		"a medium request":        {mediumBytes - 1, 0, bufferSize(mediumBytes)},
+		"beside many other bytes": {mediumBytes, testShare/8 - last, bufferSize(mediumBytes)},
+	} {
+		l := newLoopWithoutHost()
+		c := newFinisher(l, last)
+		c.endRequest()
+		l.memory.release(&c.in)
+		l.memory.used[responses] = test.others
+		l.memory.append(&c.in, make([]byte, test.buffered), lastReads)
+		if !c.growInput() || cap(c.in.data) != test.want {
+			t.Errorf("%s: the buffer has %d bytes, want %d", name, cap(c.in.data), test.want)
+		}
+	}
+}
