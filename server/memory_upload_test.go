@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,6 +66,38 @@ func TestLongRequestLeavesLittleMemory(t *testing.T) {
 		sendToAll(t, probe, []byte("?\n"))
 		if n := <-measured; n < clients*begun || n > clients*bufferOfBegun+limit/8 {
 			t.Errorf("%d requests of %d bytes hold %d bytes", clients, begun, n)
+		}
+	})
+}
+
+// The requests of a steady crowd of uploads take less than an eighth of the limit together, so the server
+// reuses their buffers. The test counts the buffers themselves, which the collector does not affect.
+func TestSteadyUploadsMakeLittleGarbage(t *testing.T) {
+	const clients, limit, piece, rounds = 12, 40 << 20, 10_000, 3
+	synctest.Test(t, func(t *testing.T) {
+		var allocated atomic.Int64
+		seen := map[*byte]bool{} // it also keeps an address from being reused
+		s := &server.Server{MaxBufferedBytes: limit, Handler: func(c *server.Conn, in []byte) (int, error) {
+			if b := c.InputBuffer(); len(b) > 0 && !seen[&b[0]] {
+				seen[&b[0]] = true
+				allocated.Add(int64(len(b)))
+			}
+			return lines(c, in)
+		}}
+		uploaders := start(t, s, ringtail.Config{}, 0).dialUploaders(clients)
+		allocatedIn := func(rounds int) int {
+			for range rounds {
+				for p := range slices.Chunk(upload, piece) {
+					sendToAll(t, uploaders, p)
+				}
+			}
+			return int(allocated.Swap(0))
+		}
+		if n := allocatedIn(2); n < clients*len(upload) {
+			t.Fatalf("the first uploads have allocated only %d bytes", n)
+		}
+		if n, sent := allocatedIn(rounds), rounds*clients*len(upload); n > sent/4 {
+			t.Errorf("uploads of %d bytes have allocated %d bytes", sent, n)
 		}
 	})
 }
