@@ -143,16 +143,37 @@ func checkServers(t *testing.T, workload string, servers map[string]otherServer)
 	}
 }
 
-// TestLoadIsFair runs the generator against testdata/strict.c, which has the checks.
-func TestLoadIsFair(t *testing.T) {
+// compileServer compiles a server of testdata, and returns its command for --server.
+func compileServer(t *testing.T, name string) string {
+	t.Helper()
 	testenv.Need(t, "dpdk", probe("dpdk"))
 	needLab(t)
-	server := filepath.Join(t.TempDir(), "strict")
-	const compile = `gcc -O2 -D_GNU_SOURCE -o "$0" testdata/strict.c $(pkg-config --cflags --libs libdpdk)`
-	if out, err := exec.Command("sh", "-c", compile, server).CombinedOutput(); err != nil {
+	server := filepath.Join(t.TempDir(), name)
+	const compile = `gcc -O2 -D_GNU_SOURCE -o "$0" "testdata/$1.c" $(pkg-config --cflags --libs libdpdk)`
+	if out, err := exec.Command("sh", "-c", compile, server, name).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	args := []string{"--rounds=1", "--warm=0", "--workload=dpdk-10000", "--server", "strict=" + server + " {socket}"}
+	return server + " {socket}"
+}
+
+// TestLongRequests runs the generator against testdata/narrow.c, which has the checks, and against
+// both of Ringtail's TCPs.
+func TestLongRequests(t *testing.T) {
+	narrow := compileServer(t, "narrow")
+	checkServers(t, "dpdk-upload-256k", map[string]otherServer{
+		"narrow": {"WINDOW=3200 " + narrow, ""},
+		"wide":   {"WINDOW=64000 " + narrow, ""},
+		"early":  {"WINDOW=64000 EARLY=1 " + narrow, "before the end of a request"},
+	})
+	rows := measured(t, "--peer ours-dpdk-server --against ours-dpdk-gvisor --workload dpdk-upload-4k,dpdk-download-4k")
+	if len(rows) != 2 {
+		t.Errorf("want 2 rows: %+v", rows)
+	}
+}
+
+// TestLoadIsFair runs the generator against testdata/strict.c, which has the checks.
+func TestLoadIsFair(t *testing.T) {
+	args := []string{"--rounds=1", "--warm=0", "--workload=dpdk-10000", "--server", "strict=" + compileServer(t, "strict")}
 	if err := run(t.Context(), args, console{out: io.Discard, err: io.Discard}); err != nil {
 		t.Error(err)
 	}

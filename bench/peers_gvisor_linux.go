@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -146,9 +148,20 @@ func openPacket(ifi *net.Interface) (stack.LinkEndpoint, error) {
 	})
 }
 
-// openXDP opens gVisor's AF_XDP endpoint. It also attaches the XDP program, which gVisor does not
-// have.
+// openXDP opens gVisor's AF_XDP endpoint. The kernel releases the queue of the previous server some
+// time after that has exited, so openXDP retries while the queue is busy.
 func openXDP(ifi *net.Interface) (stack.LinkEndpoint, error) {
+	for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(100 * time.Millisecond) {
+		link, err := openXDPOnce(ifi)
+		isBusy := err != nil && strings.Contains(err.Error(), unix.EBUSY.Error()) // gVisor does not wrap errors
+		if !isBusy || time.Now().After(deadline) {
+			return link, err
+		}
+	}
+}
+
+// openXDPOnce also attaches the XDP program, which gVisor does not have.
+func openXDPOnce(ifi *net.Interface) (stack.LinkEndpoint, error) {
 	fd, err := unix.Socket(unix.AF_XDP, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -157,6 +170,7 @@ func openXDP(ifi *net.Interface) (stack.LinkEndpoint, error) {
 		FD: fd, Address: tcpip.LinkAddress(ifi.HardwareAddr), InterfaceIndex: ifi.Index, Bind: true,
 	})
 	if err != nil {
+		unix.Close(fd)
 		return nil, err
 	}
 	if err := redirect(ifi.Index, fd); err != nil {

@@ -51,13 +51,19 @@ func (r *Result) apis() string {
 	return s + "\n" + notes(shown, r.usualMachine())
 }
 
-// furtherRows support the manual's advice on packet sockets, and its list of losses.
+// furtherRows support the manual's advice on devices, and its list of losses.
 var furtherRows = []Key{
 	{packetNet, goNet, "h2", workload.Rate},
 	{packetNet, goNet, "proxy", workload.Rate},
+	{xdpNet, goNet, "proxy", workload.Rate},
 	{packetNet, goNet, "grpc", workload.Rate},
+	{xdpNet, goNet, "grpc", workload.Rate},
+	{xdpCache, gnet, "cache-set", workload.Rate},
+	{build, goBuild, "json-10000", workload.Rate},
 	{build, goBuild, "fan-out", workload.Rate},
 	{build, goBuild, "open-10", workload.RequestCPU},
+	{build, goBuild, "open-40", workload.RequestCPU},
+	{build, goBuild, "open-40", workload.P99},
 	{build, goBuild, "relay", workload.Rate},
 	{xdpNet, goNet, "quic-down", workload.Rate},
 	{packet, c, "bulk-down", workload.Rate},
@@ -102,7 +108,7 @@ func (r *Result) scaling(knownMachine string) string {
 var headline = Key{dpdkServer, fStack, "dpdk-64", workload.Rate}
 
 // headlineText has no absolute figure, because the machine's speed varies between rounds.
-const headlineText = `On one core, Ringtail answers small requests **%.1f times as fast as F-Stack**, a TCP/IP stack in C.
+const headlineText = `On one core, Ringtail answers requests of 64 bytes **%.1f times as fast as F-Stack**, a TCP/IP stack in C.
 Both ran on DPDK, over shared memory ([wins and losses](#how-fast)).
 `
 

@@ -4,16 +4,19 @@ import "sync"
 
 // The ports, and the page, of every peer.
 const (
-	EchoPort     = 7
-	DownloadPort = 8
-	DiscardPort  = 9
-	OneEchoPort  = 10
-	LargePort    = 11
-	ChargenPort  = 19
-	DNSPort      = 53
-	HTTPPort     = 80
-	HTTPSPort    = 443
-	GRPCPort     = 50051
+	EchoPort          = 7
+	DownloadPort      = 8
+	DiscardPort       = 9
+	OneEchoPort       = 10
+	LargePort         = 11
+	SmallUploadPort   = 12
+	SmallDownloadPort = 13
+	LargeUploadPort   = 14
+	ChargenPort       = 19
+	DNSPort           = 53
+	HTTPPort          = 80
+	HTTPSPort         = 443
+	GRPCPort          = 50051
 
 	Page = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 12\r\n\r\nHello, world"
 )

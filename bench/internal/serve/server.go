@@ -19,7 +19,8 @@ func init() {
 // onServer answers the generator on memif with package server.
 func onServer(host *ringtail.Host, in io.Reader, out io.Writer) error {
 	s := &server.Server{Handler: respond}
-	for _, port := range []uint16{EchoPort, DownloadPort, OneEchoPort, LargePort} {
+	ports := []uint16{EchoPort, DownloadPort, OneEchoPort, LargePort, SmallUploadPort, SmallDownloadPort, LargeUploadPort}
+	for _, port := range ports {
 		addr := netip.AddrPortFrom(netip.IPv6Unspecified(), port)
 		if _, err := s.Listen(host.LibOS(), addr); err != nil {
 			return err
@@ -44,13 +45,26 @@ func respond(c *server.Conn, in []byte) (consumed int, err error) {
 	case len(in) < requestSize:
 		return 0, nil
 	case port == DownloadPort:
-		_, err = c.Write(pattern[:downloadSize])
-		return requestSize, err
+		return answer(c, in, requestSize, pattern[:downloadSize])
 	case port == LargePort:
-		_, err = c.Write(largeResponse())
-		return requestSize, err
+		return answer(c, in, requestSize, largeResponse())
+	case port == SmallUploadPort:
+		return answer(c, in, 4<<10, pattern[:requestSize])
+	case port == SmallDownloadPort:
+		return answer(c, in, requestSize, pattern[:4<<10])
+	case port == LargeUploadPort:
+		return answer(c, in, 256<<10, pattern[:requestSize])
 	default:
 		c.Write(in[:requestSize]) // a failure closes the connection too
 		return requestSize, io.EOF
 	}
+}
+
+// answer writes a response once in has a whole request of size bytes.
+func answer(c *server.Conn, in []byte, size int, response []byte) (consumed int, err error) {
+	if len(in) < size {
+		return 0, nil
+	}
+	_, err = c.Write(response)
+	return size, err
 }

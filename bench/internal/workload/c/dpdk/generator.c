@@ -12,6 +12,7 @@
 #include "port.h"
 #include "service.h"
 #include "conn.h"
+#include "upload.h"
 #include "flood.h"
 
 #include <rte_cycles.h>
@@ -46,6 +47,9 @@ static const struct workload workloads[] = {
 	{"udp", IPPROTO_UDP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
 	{"download", IPPROTO_TCP, DOWNLOAD_PORT, pattern, pattern, REQUEST, DOWNLOAD},
 	{"large", IPPROTO_TCP, LARGE_PORT, pattern, pattern, REQUEST, LARGE},
+	{"small-download", IPPROTO_TCP, SMALL_DOWNLOAD_PORT, pattern, pattern, REQUEST, SMALL_DOWNLOAD},
+	{"small-upload", IPPROTO_TCP, SMALL_UPLOAD_PORT, pattern, pattern, SMALL_UPLOAD, REQUEST, .uploads = 1},
+	{"large-upload", IPPROTO_TCP, LARGE_UPLOAD_PORT, pattern, pattern, LARGE_UPLOAD, REQUEST, .uploads = 1},
 	{"json", IPPROTO_TCP, HTTP_PORT, TEXTS(http_request, http_response)},
 	{"http", IPPROTO_TCP, HTTP_PORT, TEXTS(http_request, http_body), .any_headers = 1},
 	{"get", IPPROTO_TCP, REDIS_PORT, TEXTS("*2\r\n$3\r\nGET\r\n" KEY, VALUE), .setup = &set},
@@ -331,6 +335,7 @@ int main(int argc, char **argv)
 		return 1;
 
 	fill_pattern();
+	fill_running_sums();
 	conn_count = work.closes ? TUPLES : number;
 	for (unsigned i = 0; i < conn_count; i++) /* so that a response on the wrong connection is noticed */
 		conns[i] = (struct conn){.snd_nxt = mrand48(), .key = i % PERIOD};
