@@ -13,7 +13,6 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
-	"gvisor.dev/gvisor/pkg/tcpip/link/fdbased"
 	"gvisor.dev/gvisor/pkg/tcpip/link/xdp"
 	"gvisor.dev/gvisor/pkg/tcpip/network/arp"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
@@ -27,41 +26,33 @@ import (
 )
 
 func init() {
-	roles["gvisor-packet"], roles["gvisor-xdp"] = gvisor(openPacket), gvisor(openXDP)
-	peers = append(peers,
-		peer.Peer{Name: "gvisor-packet", Net: true, Cable: peer.Veth, Offloads: true, Words: []string{"gvisor-packet", "{if}", "{addr}"}},
-		peer.Peer{Name: "gvisor-xdp", Net: true, Cable: peer.Veth, Words: []string{"gvisor-xdp", "{if}", "{addr}"}},
-	)
+	roles["gvisor-xdp"] = serveGVisor
+	peers = append(peers, peer.Peer{Name: "gvisor-xdp", Net: true, Cable: peer.Veth, Words: []string{"gvisor-xdp", "{if}", "{addr}"}})
 }
 
-// An opener opens gVisor's endpoint on an interface.
-type opener func(ifi *net.Interface) (stack.LinkEndpoint, error)
-
-// gvisor returns a server on gVisor as in gVisor's documentation: with its link endpoint, its
-// protocols and its adapter for package net.
-func gvisor(open opener) serve.Role {
-	return func(words []string, in io.Reader, out io.Writer) error {
-		if len(words) != 2 {
-			return fmt.Errorf("want an interface and an address, not %q", words)
-		}
-		addr, err := netip.ParsePrefix(words[1])
-		if err != nil {
-			return err
-		}
-		ifi, err := net.InterfaceByName(words[0])
-		if err != nil {
-			return err
-		}
-		link, err := open(ifi)
-		if err != nil {
-			return err
-		}
-		s, err := newStack(link, addr)
-		if err != nil {
-			return err
-		}
-		return serve.Net(bare{s, addr.Addr()}, in, out)
+// serveGVisor serves on gVisor as in gVisor's documentation: with its link endpoint, its protocols
+// and its adapter for package net.
+func serveGVisor(words []string, in io.Reader, out io.Writer) error {
+	if len(words) != 2 {
+		return fmt.Errorf("want an interface and an address, not %q", words)
 	}
+	addr, err := netip.ParsePrefix(words[1])
+	if err != nil {
+		return err
+	}
+	ifi, err := net.InterfaceByName(words[0])
+	if err != nil {
+		return err
+	}
+	link, err := openXDP(ifi)
+	if err != nil {
+		return err
+	}
+	s, err := newStack(link, addr)
+	if err != nil {
+		return err
+	}
+	return serve.Net(bare{s, addr.Addr()}, in, out)
 }
 
 // bufferSize is the size of a socket's buffers. Those of the kernel and of Ringtail may grow to it.
@@ -115,37 +106,6 @@ func (b bare) ListenPacket(port int) (net.PacketConn, error) {
 
 func (b bare) Dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	return gonet.DialContextTCP(ctx, b.s, bare{addr: to.Addr()}.full(int(to.Port())), ipv4.ProtocolNumber)
-}
-
-// packetSocket opens a packet socket on an interface, as runsc does.
-func packetSocket(ifi *net.Interface) (int, error) {
-	const all = uint16(unix.ETH_P_ALL)
-	const protocol = all<<8 | all>>8
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, int(protocol))
-	if err != nil {
-		return -1, err
-	}
-	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 4*bufferSize); err != nil {
-		return -1, err
-	}
-	return fd, unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: protocol, Ifindex: ifi.Index})
-}
-
-// openPacket opens gVisor's endpoint on a packet socket, with GSO packets in both directions. gVisor
-// computes the checksums of sent packets: it marks partial checksums of GSO packets only, so without
-// that no connection could be opened.
-func openPacket(ifi *net.Interface) (stack.LinkEndpoint, error) {
-	fd, err := packetSocket(ifi)
-	if err != nil {
-		return nil, err
-	}
-	if err := unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_VNET_HDR, 1); err != nil {
-		return nil, err
-	}
-	return fdbased.New(&fdbased.Options{
-		FDs: []int{fd}, MTU: uint32(ifi.MTU), EthernetHeader: true, Address: tcpip.LinkAddress(ifi.HardwareAddr),
-		PacketDispatchMode: fdbased.RecvMMsg, InterfaceIndex: ifi.Index, GSOMaxSize: 65536, RXChecksumOffload: true,
-	})
 }
 
 // openXDP opens gVisor's AF_XDP endpoint. The kernel releases the queue of the previous server some
