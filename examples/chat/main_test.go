@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -160,6 +161,20 @@ func TestBurstReachesEveryClientInOrder(t *testing.T) {
 			t.check(c.Close(websocket.StatusNormalClosure, ""))
 		}
 		time.Sleep(time.Minute) // the retransmissions of a lost FIN could outlast stopTimeout
+	})
+}
+
+// With an MTU of 88, a segment carries at most 36 bytes, so the link splits the upgrade and the frames.
+func TestSplitMessages(t *testing.T) {
+	synctest.Test(t, func(bubble *testing.T) {
+		t := rig{T: bubble, host: openHost(bubble, "10.0.0.2/24")}
+		startChat(bubble, "--hal", wire, "--addr", "10.0.0.1/24", "--faults", lossless, "--mtu", "88")
+		c := t.join()
+		for _, size := range []int{30, 31, 200} {
+			text := strings.Repeat("x", size)
+			t.send(c, text)
+			t.expect(c, text)
+		}
 	})
 }
 

@@ -49,6 +49,26 @@ func TestServer(t *testing.T) {
 	expectEOF(t, b)
 }
 
+// The growing key moves the places at which the link splits the requests.
+func TestSplitMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wire := exampletest.NewWire(t)
+		host := wire.SplittingHost("10.0.0.2/24")
+		wire.Start("10.0.0.1/24", run)
+		c, err := host.Net().Dial("tcp", "10.0.0.1:6379")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		c.SetDeadline(time.Now().Add(time.Minute))
+		for n := range 40 {
+			key := strings.Repeat("k", 1+n)
+			fmt.Fprint(c, setRequest(key, "green"), "GET "+key+"\r\n")
+			expect(t, c, "+OK\r\n"+bulk("green"))
+		}
+	})
+}
+
 // Clients on both cores write at the same time, and then each reads the keys of all. The chance
 // that 32 clients are on one core is 2^-31.
 func TestCoresShareTheStore(t *testing.T) {

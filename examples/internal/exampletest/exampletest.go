@@ -47,7 +47,22 @@ func (w *Wire) Flags(addr string) []string { return []string{"--hal", w.name, "-
 // Host opens a host on the wire, until the test ends.
 func (w *Wire) Host(addr string) *ringtail.Host {
 	w.t.Helper()
-	h, err := ringtail.Open(ringtail.Config{HAL: w.name, Addrs: []netip.Prefix{netip.MustParsePrefix(addr)}})
+	return w.open(addr, ringtail.Config{})
+}
+
+// SplittingHost is like Host, but its TCP connections carry at most 36 bytes per segment, in both
+// directions. Inside a synctest bubble it receives the segments one by one. So does its peer, if
+// the host waits for a response after each write.
+func (w *Wire) SplittingHost(addr string) *ringtail.Host {
+	w.t.Helper()
+	return w.open(addr, ringtail.Config{MTU: 88, Faults: "delay=50us,rate=1gbit"})
+}
+
+func (w *Wire) open(addr string, cfg ringtail.Config) *ringtail.Host {
+	w.t.Helper()
+	cfg.HAL = w.name
+	cfg.Addrs = []netip.Prefix{netip.MustParsePrefix(addr)}
+	h, err := ringtail.Open(cfg)
 	if err != nil {
 		w.t.Fatal(err)
 	}
