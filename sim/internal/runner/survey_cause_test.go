@@ -1,0 +1,85 @@
+package runner
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/sim/internal/decision"
+)
+
+// failAfterPreemption is the body of a child whose seed preempts a goroutine, and which fails
+// unless a replay leaves that preemption out.
+func failAfterPreemption(t *testing.T) {
+	stall := decision.Stall{Kind: decision.Preempted, Visit: decision.Visit{File: "x.go", Line: 1, Number: 1}, Duration: time.Millisecond}
+	r := NewRun(flags.seed.n)
+	if l := ReplayList(t); l != nil {
+		r.decisions.Replay(l)
+	}
+	defer r.Record(t)()
+	if r.decisions.ReplaysStalls() && r.decisions.ListedStall(stall.Visit) == 0 {
+		return
+	}
+	r.decisions.RecordStall(stall, 0)
+	FailSeed("wrong")
+	t.Fail()
+}
+
+// surveyOneSeed returns the only failure of a survey of seed 1.
+func surveyOneSeed(t *testing.T) Failure {
+	t.Helper()
+	set(t, &flags.dir, t.TempDir())
+	set(t, &flags.seed.n, 1)
+	set(t, &flags.runs, 1)
+	r := Survey(t)
+	if len(r.Failures) != 1 || !strings.Contains(r.Failures[0].Cause[0], "preempted at x.go:1") {
+		t.Fatalf("the result is %+v", r)
+	}
+	return r.Failures[0]
+}
+
+func TestCauseNamesTheFaultsOfHosts(t *testing.T) {
+	for name, c := range map[string]struct {
+		note func()
+		want bool
+	}{
+		"no faults":                  {func() {}, false},
+		"faults":                     {NoteHostFaults, true},
+		"faults with their own seed": {func() { NoteBlindSpots(FixedSeeds) }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if searchID != "" {
+				tell(seedMessage, fmt.Sprint(flags.seed.n))
+				NoteOwnBubble()
+				c.note()
+				failAfterPreemption(t)
+				return
+			}
+			if cause := surveyOneSeed(t).Cause; slices.Contains(cause, unlistedFaults) != c.want {
+				t.Errorf("the cause is %q", cause)
+			}
+		})
+	}
+}
+
+// A file that each run overwrites, such as the capture of Config.Pcap, is from the reported run.
+func TestRepeatedSeedLeavesItsOwnFiles(t *testing.T) {
+	const variable = "RINGTAIL_TEST_CAPTURE"
+	if searchID != "" {
+		tell(seedMessage, fmt.Sprint(flags.seed.n))
+		must(os.WriteFile(os.Getenv(variable), fmt.Appendf(nil, "seed %d, replay %q", flags.seed.n, flags.replay), 0o666))
+		failAfterPreemption(t)
+		return
+	}
+	file := filepath.Join(t.TempDir(), "capture")
+	t.Setenv(variable, file)
+	surveyOneSeed(t)
+	const want = `seed 1, replay ""`
+	if got, err := os.ReadFile(file); string(got) != want {
+		t.Errorf("the file holds %q, %v; want %q", got, err, want)
+	}
+}
