@@ -14,6 +14,7 @@ import (
 func TestWrapperHidesNoMethod(t *testing.T) {
 	unasked := []string{ // called only by gVisor's own packages, on the concrete type
 		"SetDeprecated", "OnReassemblyTimeout", "DefaultTTL", "SetDefaultTTL", "StateFields", "StateLoad", "StateSave", "StateTypeName",
+		"StateAfterLoad", "Restore", // for a stack that was loaded from a checkpoint, which a host's stack never is
 	}
 	st, _ := newStack(t, new(Wrapper))
 	ep4, err4 := st.GetNetworkEndpoint(1, ipv4.ProtocolNumber)
