@@ -224,6 +224,14 @@ func (c *testPeer) say(flags byte, payload string) {
 	c.settle()
 }
 
+// awaitDelayedACK lets a delayed ACK arrive, if the host has not acknowledged all bytes. In the
+// latest versions, gVisor's TCP delays even the ACK of a segment with PSH.
+func (c *testPeer) awaitDelayedACK() {
+	if c.una != c.seq {
+		c.pass(40 * time.Millisecond)
+	}
+}
+
 // receive processes a frame of the host.
 func (c *testPeer) receive(f []byte) {
 	h, err := offload.Parse(f)

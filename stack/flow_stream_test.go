@@ -58,6 +58,7 @@ func TestFlowsServeSlowReaders(t *testing.T) {
 				read = c.readStream(read, 1500+i*i*200)
 				if i == 1 {
 					c.say(ack|psh, string(streamOf(c.seq, 1)))
+					c.awaitDelayedACK()
 					c.seq = c.una
 				}
 			}

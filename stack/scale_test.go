@@ -71,7 +71,8 @@ func (c *crowd) add(n, peer int) {
 // upload sends up to n bytes on the last connection, until the host drops some.
 func (c *crowd) upload(n int) {
 	for first := c.seq; c.una == c.seq && int(c.seq-first) < n; {
-		c.say(ack|psh, string(make([]byte, 1400))) // without PSH its ACK may be delayed
+		c.say(ack|psh, string(make([]byte, 1400))) // without PSH its ACK may be delayed for longer
+		c.awaitDelayedACK()
 	}
 	c.seq = c.una
 }
