@@ -32,7 +32,7 @@ func TestTrace(t *testing.T) {
 		t.Fatal(err)
 	}
 	version, want, _ := strings.Cut(strings.TrimSpace(string(text)), " ")
-	if linked, _ := Version(); linked == Newer {
+	if linked, tested := Version(); tested && linked != Tested {
 		version, want = linked, trace(t, forms[0])
 	}
 	forEachForm(t, func(t *testing.T, form form) {

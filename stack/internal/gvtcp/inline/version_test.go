@@ -9,8 +9,8 @@ import (
 // tests.
 func TestVersionHere(t *testing.T) {
 	if version, tested := Version(); !tested {
-		t.Errorf("this binary has gVisor %q; inline processing was tested with %s and %s. "+
-			"After an upgrade: get the other tests of this package to pass, then set Tested.", version, Tested, Newer)
+		t.Errorf("this binary has gVisor %q; inline processing was tested with %v. "+
+			"After an upgrade: get the other tests of this package to pass, then set Tested.", version, testedVersions)
 	}
 }
 
