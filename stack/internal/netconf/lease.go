@@ -59,7 +59,7 @@ func (l *leases) set(list []Lease) {
 
 // publish updates the result of Leases.
 func (m *Manager) publish() {
-	if m.passive {
+	if m.onKernelAddrs {
 		return // the leases of its addresses are the kernel's
 	}
 	var list []Lease

@@ -197,8 +197,9 @@ func (b *syncBuffer) String() string {
 	return b.buf.String()
 }
 
-// TestPassiveHostFollowsKernel: connections on both cores go on while the gateway and the MTUs change.
-func TestPassiveHostFollowsKernel(t *testing.T) {
+// TestSharingHostFollowsKernel: connections on both cores go on while the gateway and the MTUs
+// change.
+func TestSharingHostFollowsKernel(t *testing.T) {
 	for _, driver := range []string{"packet", "afxdp"} {
 		t.Run(driver, func(t *testing.T) {
 			p := newPod(t)
@@ -260,9 +261,9 @@ func TestPassiveHostFollowsKernel(t *testing.T) {
 	}
 }
 
-// TestPassiveHostWaitsForAddress: the kernel gets its configuration after the host has started. It
+// TestSharingHostWaitsForAddress: the kernel gets its configuration after the host has started. It
 // is that of the ptp plugin, which reaches even the pod's own subnet through the gateway.
-func TestPassiveHostWaitsForAddress(t *testing.T) {
+func TestSharingHostWaitsForAddress(t *testing.T) {
 	p := newPod(t)
 	h := p.serve("packet")
 	ended, cancel := context.WithCancel(t.Context())
@@ -299,9 +300,9 @@ func TestPassiveHostWaitsForAddress(t *testing.T) {
 	p.echo(p.dial("tcp", "198.51.100.7:7"), 8)
 }
 
-// TestPassiveHostUsesKernelsRoute: only the table of the second address has the gateway that works,
+// TestSharingHostUsesKernelsRoute: only the table of the second address has the gateway that works,
 // and an MTU to which datagrams are fragmented. A response has the source address that the kernel prefers.
-func TestPassiveHostUsesKernelsRoute(t *testing.T) {
+func TestSharingHostUsesKernelsRoute(t *testing.T) {
 	p := newPod(t)
 	p.ip(p.node, "addr add 10.244.0.1/24 dev pod")
 	p.ip(p.ns, `addr add 10.244.0.2/24 dev eth0
@@ -320,9 +321,9 @@ func TestPassiveHostUsesKernelsRoute(t *testing.T) {
 	}
 }
 
-// TestPassiveHostScreensDatagrams: the datagrams of a new client arrive in order, and those of
+// TestSharingHostScreensDatagrams: the datagrams of a new client arrive in order, and those of
 // forged and banned sources are dropped, whether or not they pass gVisor's IP layer.
-func TestPassiveHostScreensDatagrams(t *testing.T) {
+func TestSharingHostScreensDatagrams(t *testing.T) {
 	p := newPod(t)
 	p.likeAmazon()
 	p.ns.Run("sysctl", "-qw", "net.ipv4.conf.all.rp_filter=1")
@@ -357,7 +358,7 @@ func TestPassiveHostScreensDatagrams(t *testing.T) {
 	}
 }
 
-func TestPassiveHostRefusesSettings(t *testing.T) {
+func TestSharingHostRefusesSettings(t *testing.T) {
 	p := newPod(t)
 	anywhere := netip.MustParsePrefix("0.0.0.0/0")
 	for want, change := range map[string]func(*stack.Config){
