@@ -26,7 +26,7 @@ const carrierTimeout = 9 * time.Second
 func (i *iface) awaitCarrier() {
 	isDown := func() bool { return i.cfg.Device.Info().Link == hal.LinkDown }
 	nic, ok := hal.As[negotiator](i.cfg.Device)
-	if !ok || !nic.NegotiatesLink() || i.m.follower || !isDown() {
+	if !ok || !nic.NegotiatesLink() || !i.m.isFirstCore || !isDown() {
 		return
 	}
 	carrier := requirement{nic: i.id, kind: needCarrier}

@@ -13,8 +13,8 @@ import (
 const maxRechecked = 60
 
 // RecheckNeighbors probes the neighbours of an interface that may have moved to another network. It
-// skips the neighbours that were resolved after the time moved. A follower calls it when it
-// receives Events.Moved.
+// skips the neighbours that were resolved after the time moved. The other cores call it when
+// they receive Events.Moved.
 //
 // Most signs of a move are false alarms, so the host keeps using a MAC address until the first
 // reply replaces it, or until maxProbes probes have failed. With maxRechecked neighbours or more,
