@@ -52,7 +52,7 @@ func (p *plan) planBond() error {
 		args = append(args, "mac="+p.MAC.String())
 	}
 	p.Args = args
-	p.card = true
+	p.isNIC = true
 	return nil
 }
 
@@ -81,7 +81,7 @@ func (p *plan) addMember(name string) error {
 	if slices.ContainsFunc(p.members, func(m plan) bool { return m.Name == name }) {
 		return fmt.Errorf("the bond has the member %s twice", name)
 	}
-	p.members = append(p.members, plan{Config: Config{Name: name, Force: p.Force}, driver: driver, card: true})
+	p.members = append(p.members, plan{Config: Config{Name: name, Force: p.Force}, driver: driver, isNIC: true})
 	return nil
 }
 

@@ -11,7 +11,7 @@ import (
 // Config selects the port to open, and its options. Only Name is required.
 type Config struct {
 	// Name is the device: a virtual one by the name of its driver and a number,
-	// as in net_memif0, or a network card by its PCI address, as in
+	// as in net_memif0, or a NIC by its PCI address, as in
 	// 0000:01:00.0. A bond is a virtual device, net_bonding0, whose members are in Args.
 	Name string
 

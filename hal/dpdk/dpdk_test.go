@@ -47,8 +47,8 @@ func TestDeviceArguments(t *testing.T) {
 		if got := p.devargs(p.pmd); got != want {
 			t.Errorf("%s: %q, want %q", spec, got, want)
 		}
-		if p.card != strings.Contains(want, ":00.0") {
-			t.Errorf("%s: card %v", spec, p.card)
+		if p.isNIC != strings.Contains(want, ":00.0") {
+			t.Errorf("%s: isNIC %v", spec, p.isNIC)
 		}
 	}
 }

@@ -34,7 +34,7 @@ func TestTap(t *testing.T) {
 	})
 }
 
-// A port gets its MTU before it is started, because many cards refuse a change while they run
+// A port gets its MTU before it is started, because many NICs refuse a change while they run
 // (EBUSY). The kernel reports the order for a TAP: its interface is up from the start on.
 func TestMTUBeforeStart(t *testing.T) {
 	needKernel(t)

@@ -149,4 +149,4 @@ func (d *device) TakeEvents() []string {
 }
 
 // NegotiatesLink tells a host to wait for the carrier of a NIC.
-func (d *device) NegotiatesLink() bool { return d.card }
+func (d *device) NegotiatesLink() bool { return d.isNIC }

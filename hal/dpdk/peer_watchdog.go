@@ -39,7 +39,7 @@ func (o *opening) findPeer() error {
 		return nil
 	}
 	index := o.info.ifindex
-	if o.card || index == 0 || int32(index) < 0 {
+	if o.isNIC || index == 0 || int32(index) < 0 {
 		return nil
 	}
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)

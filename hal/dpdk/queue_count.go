@@ -81,13 +81,13 @@ func (o *opening) createPool() (*pool, error) {
 // createPoolNearNIC creates the buffers. A NIC's buffers lie on its NUMA node if possible.
 func (o *opening) createPoolNearNIC() (*pool, error) {
 	d := o.device
-	if o.card && o.info.node != C.RT_ANY_NODE {
+	if o.isNIC && o.info.node != C.RT_ANY_NODE {
 		if p, err := newPool(d.plan, d.room, o.info.node); err == nil {
 			return p, nil
 		}
 	}
 	p, err := newPool(d.plan, d.room, C.RT_ANY_NODE)
-	if err == nil && o.card && o.info.node != C.RT_ANY_NODE {
+	if err == nil && o.isNIC && o.info.node != C.RT_ANY_NODE {
 		o.warnf("the buffers are not on the NIC's NUMA node, which is slower: reserve hugepages in /sys/devices/system/node/node%d/hugepages", o.info.node)
 	}
 	return p, err

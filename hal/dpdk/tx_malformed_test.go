@@ -22,7 +22,7 @@ func TestMalformedPackets(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			d := openSpec(t, "dpdk:net_ring%d?room=200&mtu=1500", number()).(*device)
-			d.txOffloads, d.gsoMax = hal.Csum|hal.TSO4, maxGSO // as with a card
+			d.txOffloads, d.gsoMax = hal.Csum|hal.TSO4, maxGSO // as with a NIC
 			rx, tx, err := d.Queue(0)
 			if err != nil {
 				t.Fatal(err)

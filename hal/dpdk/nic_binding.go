@@ -11,7 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// pciDevices is the directory in which the kernel lists its cards.
+// pciDevices is the directory in which the kernel lists its NICs.
 const pciDevices = "/sys/bus/pci/devices"
 
 // pciName returns the name that a PCI address has there, and in DPDK.
@@ -22,10 +22,11 @@ func pciName(address string) string {
 	return strings.ToLower(address)
 }
 
-// inspect reports what shows of a port that is not open. Only a card that the kernel still drives shows its queues.
+// inspect reports what shows of a port that is not open. Only a NIC that the kernel still
+// drives shows its queues.
 // routeOf is as for checkDefaultRoute.
 func inspect(devices string, p plan, routeOf func(name string) (string, error)) []hal.Fact {
-	card := filepath.Join(devices, p.Name)
+	dir := filepath.Join(devices, p.Name)
 	driver := hal.Fact{Name: "kernel driver"}
 	var drivers []string
 	for _, part := range p.parts() {
@@ -34,7 +35,7 @@ func inspect(devices string, p plan, routeOf func(name string) (string, error)) 
 	}
 	driver.Value = strings.Join(drivers, ", ")
 	has := "unknown until it is open; if queues= asks for too many, the error names the limit"
-	if queues, _ := filepath.Glob(filepath.Join(card, "net/*/queues/rx-*")); len(queues) > 0 {
+	if queues, _ := filepath.Glob(filepath.Join(dir, "net/*/queues/rx-*")); len(queues) > 0 {
 		has = fmt.Sprintf("%d with the kernel's driver (ethtool -l shows its limit)", len(queues))
 	}
 	route := hal.Fact{Name: "default route", Value: "not affected"}
@@ -58,7 +59,7 @@ func (p plan) driverProblem(devices string) string {
 		return err.Error()
 	}
 	if p.isOnPCI() && !slices.Contains(usableDrivers, kernelDriver(devices, p.Name)) {
-		return cardRemedy(devices, p.Name, "")
+		return nicRemedy(devices, p.Name, "")
 	}
 	return ""
 }
@@ -76,7 +77,7 @@ func (p plan) checkAzure(devices string) error {
 	return nil
 }
 
-// usableDrivers are the kernel's drivers that give a card to DPDK, or share it.
+// usableDrivers are the kernel's drivers that give a NIC to DPDK, or share it.
 var usableDrivers = []string{"vfio-pci", "igb_uio", "uio_pci_generic", "mlx4_core", "mlx5_core"}
 
 // amazon is the PCI vendor ID of the NICs of EC2 (ENA), as sysfs shows it.
@@ -117,9 +118,9 @@ func remedyFor(said string) string {
 	return ""
 }
 
-// cardRemedy returns the remedy if DPDK did not open a card. devices is the directory in which
-// the kernel lists its cards, and said has DPDK's complaints.
-func cardRemedy(devices, name, said string) string {
+// nicRemedy returns the remedy if DPDK did not open a NIC. devices is the directory in which
+// the kernel lists its NICs, and said has DPDK's complaints.
+func nicRemedy(devices, name, said string) string {
 	if _, err := os.Stat(filepath.Join(devices, name)); err != nil {
 		return "there is no such NIC (dpdk-devbind.py --status lists them)"
 	}

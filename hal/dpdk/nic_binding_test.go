@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// If DPDK did not open a card, the error names what is missing, which is not always the driver.
-func TestCardRemedy(t *testing.T) {
+// If DPDK did not open a NIC, the error names what is missing, which is not always the driver.
+func TestNICRemedy(t *testing.T) {
 	for name, c := range map[string]struct{ driver, vendor, group, said, want string }{
 		"of the kernel":           {"virtio-pci", "0x8086", "1", "", "--bind=vfio-pci 0000:01:00.0"},
 		"without a driver":        {"", "0x8086", "1", "", "--bind=vfio-pci 0000:01:00.0"},
@@ -29,21 +29,21 @@ func TestCardRemedy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			devices := t.TempDir()
-			card := filepath.Join(devices, "0000:01:00.0")
-			err := os.Mkdir(card, 0o755)
+			dir := filepath.Join(devices, "0000:01:00.0")
+			err := os.Mkdir(dir, 0o755)
 			if err == nil && c.driver != "" {
-				err = os.Symlink("../drivers/"+c.driver, filepath.Join(card, "driver"))
+				err = os.Symlink("../drivers/"+c.driver, filepath.Join(dir, "driver"))
 			}
 			if err == nil && c.group != "" {
-				err = os.Mkdir(filepath.Join(card, "iommu_group"), 0o755)
+				err = os.Mkdir(filepath.Join(dir, "iommu_group"), 0o755)
 			}
 			if err == nil {
-				err = os.WriteFile(filepath.Join(card, "vendor"), []byte(c.vendor+"\n"), 0o644)
+				err = os.WriteFile(filepath.Join(dir, "vendor"), []byte(c.vendor+"\n"), 0o644)
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := cardRemedy(devices, "0000:01:00.0", c.said); !strings.Contains(got, c.want) {
+			if got := nicRemedy(devices, "0000:01:00.0", c.said); !strings.Contains(got, c.want) {
 				t.Errorf("%s, want %q", got, c.want)
 			}
 		})
