@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
@@ -17,6 +18,16 @@ import (
 // maxGroups is how many multicast addresses fit into the message that an igb or ixgbe VF sends to
 // its PF.
 const maxGroups = 30
+
+// A groupFilter is the state of a port's list of multicast groups.
+type groupFilter struct {
+	needsList    bool        // all-multicast mode may have no effect; set by the opening
+	isIncomplete atomic.Bool // the port's list lacks some groups
+
+	// device.mu guards these fields.
+	local     *hal.Local // the last argument of SetLocal
+	installed []hal.MAC  // the list that the port has; nil after a failure
+}
 
 // SetLocal implements [hal.Steerer]. It installs the list of multicast groups on a NIC whose
 // all-multicast mode may have no effect. If the list is incomplete, the device relies on
@@ -28,35 +39,35 @@ func (d *device) SetLocal(l hal.Local) error {
 		return hal.ErrClosed
 	}
 	l.Groups = slices.Clone(l.Groups)
-	d.local = &l
+	d.groups.local = &l
 	d.installGroups()
 	return nil
 }
 
 // installGroups gives the port the groups of the last SetLocal, if possible. The caller holds d.mu.
 func (d *device) installGroups() {
-	if !d.listsGroups || d.local == nil || !d.mayUsePort() {
+	if !d.groups.needsList || d.groups.local == nil || !d.mayUsePort() {
 		return
 	}
-	macs, isComplete := groupMACs(d.local.Groups)
-	if !slices.Equal(macs, d.groups) && d.setGroups(macs) != nil {
+	macs, isComplete := groupMACs(d.groups.local.Groups)
+	if !slices.Equal(macs, d.groups.installed) && d.setGroups(macs) != nil {
 		macs = nil
 		isComplete = false
 	}
-	d.groups = macs
-	d.lacksGroups.Store(!isComplete)
-	if d.nic.listsOrAll { // the list is preferred, because QEMU's igb ignores all-multicast mode
-		C.rt_port_set_allmulticast(d.port, C.int(toInt(!isComplete || d.local.AnyAddr)))
+	d.groups.installed = macs
+	d.groups.isIncomplete.Store(!isComplete)
+	if d.nic.driver.listsOrAll { // the list is preferred, because QEMU's igb ignores all-multicast mode
+		C.rt_port_set_allmulticast(d.port, C.int(toInt(!isComplete || d.groups.local.AnyAddr)))
 	}
 }
 
 // setGroups replaces the port's list of groups. A bond does not pass the list on to its members.
 func (d *device) setGroups(macs []hal.MAC) error {
-	if d.bond == nil {
+	if d.nic.bond == nil {
 		return setGroups(d.port, macs)
 	}
 	var errs []error
-	for _, m := range d.bond.members {
+	for _, m := range d.nic.bond.members {
 		errs = append(errs, setGroups(m.port, macs))
 	}
 	return errors.Join(errs...)

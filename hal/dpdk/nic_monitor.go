@@ -42,9 +42,9 @@ const keptEvents = 32
 // startMonitor follows the NIC until Close, or until the device fails.
 func (d *device) startMonitor() {
 	m := &monitor{stop: make(chan struct{}), done: make(chan struct{})}
-	d.monitor = m
+	d.nic.monitor = m
 	check := d.checkNIC
-	if d.bond != nil {
+	if d.nic.bond != nil {
 		check = d.checkBond
 	}
 	d.updateLink()
@@ -66,13 +66,13 @@ func (d *device) startMonitor() {
 
 func (d *device) updateLink() {
 	var isUp bool
-	if d.bond != nil {
-		isUp = d.bond.update(d.port, d.monitor.reportf)
+	if d.nic.bond != nil {
+		isUp = d.nic.bond.update(d.port, d.nic.monitor.reportf)
 	} else {
 		isUp = d.queryLink() == hal.LinkUp
 	}
-	d.monitor.isUp.Store(isUp)
-	d.monitor.hadLink = d.monitor.hadLink || isUp
+	d.nic.monitor.isUp.Store(isUp)
+	d.nic.monitor.hadLink = d.nic.monitor.hadLink || isUp
 }
 
 // sleep waits for some time. It returns false at once if the device is being closed.
@@ -91,7 +91,7 @@ const closeWait = 500 * time.Millisecond
 // stopMonitor ends the monitor and waits for it. It returns false if a reset keeps the monitor
 // busy. It may be called again.
 func (d *device) stopMonitor() bool {
-	m := d.monitor
+	m := d.nic.monitor
 	m.once.Do(func() { close(m.stop) })
 	for {
 		select {
@@ -113,7 +113,7 @@ func (d *device) stopMonitor() bool {
 func (d *device) closeAfterReset() {
 	d.closeQueues()
 	go func() {
-		<-d.monitor.done
+		<-d.nic.monitor.done
 		if err := d.closeOnce(); err != nil && d.Log != nil {
 			d.Log.Warn(err.Error())
 		}
@@ -137,7 +137,7 @@ func (m *monitor) reportf(format string, args ...any) {
 // TakeEvents returns what has happened to a NIC since the last call. A host logs the events, and
 // then announces its addresses. It could miss a short reset if it only looked at Info.
 func (d *device) TakeEvents() []string {
-	m := d.monitor
+	m := d.nic.monitor
 	if m == nil {
 		return nil
 	}

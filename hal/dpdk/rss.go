@@ -16,7 +16,7 @@ func (d *device) QueueOf(src, dst netip.AddrPort) int { return d.rss.QueueOf(src
 // setRSSKey gives a random key to a NIC that has none.
 func (o *opening) setRSSKey() error {
 	d := o.device
-	if !d.nic.needsRSSKey || d.Queues < 2 || o.info.rx&C.RT_RSS == 0 {
+	if !d.nic.driver.needsRSSKey || d.Queues < 2 || o.info.rx&C.RT_RSS == 0 {
 		return nil
 	}
 	r := &C.struct_rt_rss{key_len: 40} // the usual length of a Toeplitz key
