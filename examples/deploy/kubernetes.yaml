@@ -10,7 +10,8 @@ spec:
     metadata:
       labels: {app: web-server}
     spec:
-      terminationGracePeriodSeconds: 20
+      # This must exceed the preStop sleep, plus the program's timeouts for its stop, plus 5 s.
+      terminationGracePeriodSeconds: 30
       containers:
         - name: web-server
           image: registry.example/web-server:1
@@ -25,8 +26,14 @@ spec:
             - {name: GOMEMLIMIT, value: "900MiB"}
           readinessProbe:
             httpGet: {path: /, port: http}
+            timeoutSeconds: 5
           livenessProbe:
             httpGet: {path: /, port: http}
+            timeoutSeconds: 5
+          # Clients still arrive until the Service has removed the pod. This needs Kubernetes 1.30.
+          lifecycle:
+            preStop:
+              sleep: {seconds: 5}
           # There is no CPU limit, because a throttled process also stops acknowledging packets.
           resources:
             requests: {cpu: "2", memory: 1Gi}
