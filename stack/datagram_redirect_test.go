@@ -10,8 +10,6 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
-	"github.com/ringtail-net/ringtail/stack/internal/gv"
-	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
 // A datagram inherits nothing from the datagram before it, although it may skip the route's key.
@@ -71,7 +69,7 @@ func sendToRandomPeers(t *testing.T, forgets bool) (outcomes []string) {
 		n.MAC[1] = byte(round)
 		for _, l := range h.own.links {
 			if round%4 == 0 {
-				h.own.st.AddStaticNeighbor(l.id, gv.Protocol(n.Addr), gv.Address(n.Addr), tcpip.LinkAddress(n.MAC[:]))
+				addNeighbor(t, h, l, n)
 			}
 		}
 		sock := sockets[rng.IntN(len(sockets))]
