@@ -1,16 +1,14 @@
 package main
 
 import (
-	"flag"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/bench/internal/report"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
-
-var update = flag.Bool("update", false, "rewrite the figures of the pages from figures.json and cores.json")
 
 // TestPages checks that figures.json has the whole table, and that the pages show its figures and
 // those of cores.json.
@@ -43,20 +41,7 @@ func TestPages(t *testing.T) {
 			}
 			text = before + begin + block + end + after
 		}
-		checkFile(t, page, text)
+		testenv.Document(t, page, []byte(text))
 	}
-	checkFile(t, "../docs/reference/benchmarks.svg", r.Chart())
-}
-
-// checkFile compares a file with its generated contents, or rewrites it with -update.
-func checkFile(t *testing.T, file, want string) {
-	t.Helper()
-	if *update {
-		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got, _ := os.ReadFile(file); string(got) != want {
-		t.Errorf("%s differs from the recorded figures: run go -C bench test . -run TestPages -update", file)
-	}
+	testenv.Document(t, "../docs/reference/benchmarks.svg", []byte(r.Chart()))
 }
