@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/server"
 )
 
@@ -73,6 +74,29 @@ func TestLogHandlerMayBlock(t *testing.T) {
 		dialBehindGateway(t, h)
 		<-blocked
 		connect(t, listen(t, h), client)
+	})
+}
+
+// A dial that waited for its warning would miss its deadline beside a slow handler. It would never
+// return if the handler itself had dialed, as one that reconnects to its collector does.
+func TestFailedDialDoesNotWaitForTheLog(t *testing.T) {
+	forEachStack(t, func(t *testing.T, cfg ringtail.Config) {
+		warned := make(chan time.Time, 2)
+		h, _ := openPair(t, withSilentGateway(cfg, func(string) {
+			warned <- time.Now()
+			time.Sleep(time.Minute)
+		}))
+		dialBehindGateway(t, h)
+		if late := time.Since(<-warned); late > 0 {
+			t.Errorf("the dial has returned %v after its warning", late)
+		}
+
+		dialer := api.Dialer{Net: h.Net(), Timeout: 10 * time.Millisecond}
+		start := time.Now()
+		_, err := dialer.Dial("tcp", "10.0.0.7:80")
+		if took := time.Since(start); took != dialer.Timeout {
+			t.Errorf("a dial with a timeout of %v has returned %v after %v", dialer.Timeout, err, took)
+		}
 	})
 }
 

@@ -251,6 +251,51 @@ func shutdownDuringResponse(t *testing.T, faults string, userTimeout time.Durati
 	return server.Shutdown(ctx)
 }
 
+// Shutdown cannot tell a peer that has vanished from one that is unreachable for some seconds, so it
+// must not give up on a silent peer before its context ends.
+func TestShutdownOutlastsAnOutage(t *testing.T) {
+	for name, test := range map[string]struct {
+		hasDialed    bool          // the sender has dialed, and closes at once
+		stop, outage time.Duration // since the write
+	}{
+		"dialed":           {true, 8 * time.Second, 9 * time.Second},
+		"accepted":         {false, 8 * time.Second, 9 * time.Second},
+		"short outage":     {false, 4 * time.Second, 5 * time.Second},
+		"after the outage": {false, 10 * time.Second, 8 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server, client := openPair(t, ringtail.Config{Faults: "off"})
+				out, in := connect(t, listen(t, server), client)
+				sender := server
+				if test.hasDialed {
+					out, in = in, out
+					sender = client
+				}
+				server.SetFaults("drop=100%")
+				time.AfterFunc(test.outage, func() { server.SetFaults("off") })
+				sent := bytes.Repeat([]byte("ringtail"), 1000)
+				orPanic(out.Write(sent))
+				if test.hasDialed {
+					out.Close()
+				}
+				time.Sleep(test.stop)
+				out.Close()
+
+				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				defer cancel()
+				if err := sender.Shutdown(ctx); err != nil {
+					t.Error(err)
+				}
+				in.SetReadDeadline(time.Now().Add(time.Minute))
+				if got, err := io.ReadAll(in); err != nil || !bytes.Equal(got, sent) {
+					t.Errorf("the peer has read %d of %d bytes: %v", len(got), len(sent), err)
+				}
+			})
+		})
+	}
+}
+
 // Close does not wait for a Shutdown.
 func TestCloseDuringShutdown(t *testing.T) {
 	server, client := openPair(t, ringtail.Config{})
