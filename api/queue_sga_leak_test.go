@@ -71,6 +71,21 @@ func TestLeaks(t *testing.T) {
 	leaks("without tracking")
 }
 
+// A test that checks its own LibOS must not see an array that another event loop still uses.
+func TestLeaksOmitOtherLibOSes(t *testing.T) {
+	first := api.New(&stub{}, api.Config{TrackMemory: true})
+	defer first.Exit()
+	all := []*api.LibOS{first, first.NewLibOS(), first.NewLibOS()}
+	for _, l := range all {
+		defer l.Alloc(1).Free()
+	}
+	for i, l := range all {
+		if n := len(l.Leaks()); n != 1 {
+			t.Errorf("LibOS %d lists %d arrays, want its own", i, n)
+		}
+	}
+}
+
 //go:noinline
 func allocates(l *api.LibOS) api.SGA { return l.Alloc(10) }
 

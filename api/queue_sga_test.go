@@ -2,8 +2,11 @@ package api_test
 
 import (
 	"bytes"
+	"runtime"
+	"slices"
 	"syscall"
 	"testing"
+	"weak"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -31,6 +34,29 @@ func TestAlloc(t *testing.T) {
 		t.Errorf("with one on loan: %+v", s)
 	}
 	leak.Free()
+}
+
+// After a peak, a LibOS keeps only a few of the freed arrays from the garbage collector.
+func TestFreedArraysAreReleased(t *testing.T) {
+	l := api.New(&stub{}, api.Config{})
+	defer l.Exit()
+	var arrays []api.SGA
+	var memory []weak.Pointer[byte]
+	for range 5000 {
+		s := l.Alloc(64)
+		arrays = append(arrays, s)
+		memory = append(memory, weak.Make(&s.Segs[0][0]))
+	}
+	for _, s := range arrays {
+		s.Free()
+	}
+	clear(arrays)
+	runtime.GC()
+	runtime.GC() // the second collection empties the pools
+	kept := slices.DeleteFunc(memory, func(p weak.Pointer[byte]) bool { return p.Value() == nil })
+	if len(kept) > len(arrays)/10 {
+		t.Errorf("%d of %d freed arrays are kept", len(kept), len(arrays))
+	}
 }
 
 func TestSGAOf(t *testing.T) {
