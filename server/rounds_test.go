@@ -107,6 +107,30 @@ func TestStartAndWriteOfAJobAskForARound(t *testing.T) {
 	}
 }
 
+// With a quota for the functions of Conn.Go, busy handlers of the net API would starve them.
+func TestJobsStartWithoutAQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newTestLoop(t)
+		l.values = t.Context()
+		l.rounds = rounds{host: new(roundLog), isRealTime: true}
+		started := make(chan struct{}, batchSize)
+		l.service.handler = func(c *Conn, in []byte) (int, error) {
+			c.Go(func(context.Context, io.Writer) error {
+				started <- struct{}{}
+				return nil
+			})
+			return len(in), nil
+		}
+		for range batchSize {
+			l.addTestConn().handle(popped("a"))
+		}
+		synctest.Wait()
+		if len(started) != batchSize {
+			t.Errorf("%d of %d functions have started before the next round", len(started), batchSize)
+		}
+	})
+}
+
 // A service with OnWake has probably passed a request without a response to a goroutine.
 func TestRequestWithoutAResponseAsksForARound(t *testing.T) {
 	consume := func(_ *Conn, in []byte) (int, error) { return len(in), nil }
