@@ -66,11 +66,13 @@ func noteHostSeed(name string, seed uint64) {
 func (s *bubbleHosts) noteFaults(delay time.Duration, hasOwnSeed bool) {
 	s.maxDelay = max(s.maxDelay, delay)
 	switch {
-	case hasOwnSeed:
+	case hasOwnSeed && !s.hasOwnSeed:
 		s.hasOwnSeed = true
-	case !s.hasFaults:
+		defer process.Leave()() // a system call of the process would change the schedules of recorded seeds
+		runner.NoteHostFaults(hasOwnSeed)
+	case !hasOwnSeed && !s.hasFaults:
 		s.hasFaults = true
-		runner.NoteHostFaults()
+		runner.NoteHostFaults(hasOwnSeed)
 	}
 }
 

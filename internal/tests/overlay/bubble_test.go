@@ -86,6 +86,7 @@ func TestSearchCoversBubbles(t *testing.T) {
 	run := compileBubbles(t, "-sim.all")
 	t.Run("failures are not skipped", func(t *testing.T) { failuresAreNotSkipped(t, run) })
 	t.Run("printed seeds keep the losses", func(t *testing.T) { printedSeedsKeepTheLosses(t, run) })
+	t.Run("faults of hosts are not ruled out", func(t *testing.T) { faultsOfHostsAreNotRuledOut(t, run) })
 	t.Run("level 4 finds races", func(t *testing.T) { level4FindsRaces(t, run) })
 
 	out := run("-sim.all", "-sim.realism=3", "-sim.runs=8", "-test.run=Search", "-test.v")

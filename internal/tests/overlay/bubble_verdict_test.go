@@ -5,6 +5,7 @@ package overlay
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -68,6 +69,29 @@ func printedSeedsKeepTheLosses(t *testing.T, run func(args ...string) string) {
 		t.Fatalf("the report lacks the seeds:\n%s", out)
 	}
 	wantPatterns(t, run("-test.run=Kept", "-server="+m[1], "-client="+m[2]), m[3])
+}
+
+// The faults of a host remain without any decisions, whoever has chosen the host's seed.
+func faultsOfHostsAreNotRuledOut(t *testing.T, run func(args ...string) string) {
+	for _, seed := range []string{"0", "1"} {
+		dir := t.TempDir()
+		args := []string{"-sim.all", "-test.run=Kept", "-sim.dir=" + dir, "-server=" + seed, "-client=" + seed}
+		searched := run(args...)
+		files, _ := filepath.Glob(filepath.Join(dir, "*-seed-1.decisions"))
+		if len(files) != 1 {
+			t.Fatalf("the decisions are in %q:\n%s", files, searched)
+		}
+		shrunk := run(append(args, "-sim.shrink="+files[0])...)
+		for _, out := range []string{searched, shrunk} {
+			wantPatterns(t, out, "not a preemption, but perhaps frames that Config.Faults has lost")
+			if strings.Contains(out, "injected fault") {
+				t.Errorf("with Config.Seed %s, the report rules out the faults:\n%s", seed, out)
+			}
+			if got := strings.Contains(out, "set Config.Seed"); got != (seed == "0") {
+				t.Errorf("with Config.Seed %s, the report asks for seeds: %t\n%s", seed, got, out)
+			}
+		}
+	}
 }
 
 func TestSummaryNamesBlindSpots(t *testing.T) {

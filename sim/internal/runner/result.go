@@ -32,7 +32,7 @@ type Failure struct {
 	Replay    string   // the command that replays the shrunk decisions; may be empty
 	Output    string   // what the test has logged
 
-	needsNoFault bool // the seed also fails without decisions, and no host has faults of its own
+	needsNoFault bool // the seed also fails without decisions, and needs no seed that the search has chosen for a host
 	slow         bool // each of the seeds has a long stall, and the shrunk decisions still have one
 	constantLeak bool // every seed that has no other failure leaves this goroutine stuck
 }

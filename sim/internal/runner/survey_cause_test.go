@@ -48,8 +48,13 @@ func TestCauseNamesTheFaultsOfHosts(t *testing.T) {
 		want bool
 	}{
 		"no faults":                  {func() {}, false},
-		"faults":                     {NoteHostFaults, true},
-		"faults with their own seed": {func() { NoteBlindSpots(FixedSeeds) }, true},
+		"faults":                     {func() { NoteHostFaults(false) }, true},
+		"faults with their own seed": {func() { NoteHostFaults(true) }, true},
+		"faults in an earlier bubble": {func() {
+			NoteHostFaults(true)
+			NoteBlindSpots(FixedSeeds)
+			NoteOwnBubble()
+		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if searchID != "" {
