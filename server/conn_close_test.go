@@ -81,6 +81,22 @@ func TestSlowClientGetsTheLastResponse(t *testing.T) {
 	})
 }
 
+// Many clients reset a connection once they have the last response. That is an error only if a part of
+// the response has not arrived.
+func TestResetAfterTheLastResponse(t *testing.T) {
+	forEachVersion(t, func(t *testing.T, version uint16) {
+		r := start(t, &server.Server{}, tailConfig, version)
+		for size, want := range map[int]error{tailSize: nil, tailSize / 2: syscall.ECONNRESET} {
+			c := r.dialSlow("big 200000\nquit\n")
+			time.Sleep(2 * time.Second) // a sweep finds that the response is still on its way
+			r.expect(c, tail[:size])
+			time.Sleep(300 * time.Millisecond) // for a delayed ACK
+			reset(c)
+			r.expectClose(want)
+		}
+	})
+}
+
 func TestSlowClientOnBothTCPs(t *testing.T) {
 	onBothTCPs(t, func(t *testing.T, cfg ringtail.Config) {
 		cfg.ReadBuffer, cfg.WriteBuffer = tailConfig.ReadBuffer, tailConfig.WriteBuffer
@@ -296,7 +312,7 @@ func TestBadRecordResetsAResponse(t *testing.T) {
 		c := r.dial("slow a\n")
 		r.expect(c, "slow:")
 		raw := c.(*tls.Conn).NetConn()
-		io.WriteString(raw, "\x17\x03\x03\x00\x20"+strings.Repeat("x", 32))
+		io.WriteString(raw, badRecord)
 		r.expectReset(raw)
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/server"
 )
 
@@ -222,8 +223,10 @@ func TestGoAfterAFailedWrite(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		r := start(t, &server.Server{MaxBufferedBytes: 4096, Handler: func(c *server.Conn, in []byte) (int, error) {
 			c.Go(func(ctx context.Context, _ io.Writer) error { <-ctx.Done(); return nil })
-			if _, err := c.Write(pattern(5000)); !errors.Is(err, syscall.ENOBUFS) {
-				t.Errorf("Write has returned %v", err)
+			for _, size := range []int{5000, 1} { // the second write would fit
+				if _, err := c.Write(pattern(size)); !errors.Is(err, syscall.ENOBUFS) {
+					t.Errorf("a Write of %d bytes has returned %v", size, err)
+				}
 			}
 			return len(in), nil
 		}}, ringtail.Config{}, 0)
@@ -242,6 +245,23 @@ func TestLongPollsLeaveRoomForUploads(t *testing.T) {
 			w.expect(uploader, "a\n")
 			w.dial("hang " + longRequest[:5000] + "\n")
 		}
+	})
+}
+
+// A client may read a response before it sends the rest of its next request. It is not stalled
+// meanwhile, so a write that needs its memory fails instead.
+func TestReaderWithAnIncompleteRequestIsNotStalled(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		cfg := ringtail.Config{Faults: "rate=48kbit"}
+		s := &server.Server{MaxBufferedBytes: 1 << 20, Options: []api.Option{api.WriteBuffer(4 << 10)}}
+		r := start(t, s, cfg, 0)
+		other := r.dial("")
+		reader := r.dial("big 30000\necho ")
+		time.AfterFunc(5*time.Second, func() { io.WriteString(other, "big 1040000\n") })
+		r.expect(reader, string(pattern(30_000)))
+		r.expectReset(other)
+		io.WriteString(reader, "a\n")
+		r.expect(reader, "a\n")
 	})
 }
 

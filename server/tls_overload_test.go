@@ -191,6 +191,38 @@ func TestWaitingCallbacksNeedNoCPU(t *testing.T) {
 	}
 }
 
+// A callback may refuse a client. GetConfigForClient keeps the port's configuration by returning nil.
+func TestResultsOfCallbacks(t *testing.T) {
+	for _, result := range []error{nil, errRefused} {
+		for name, change := range map[string]func(*tls.Config){
+			"GetCertificate": func(c *tls.Config) {
+				c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return nil, result }
+			},
+			"GetConfigForClient with nil": func(c *tls.Config) {
+				c.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, result }
+			},
+			"GetConfigForClient alone": func(c *tls.Config) {
+				other := &tls.Config{Certificates: c.Certificates}
+				c.Certificates = nil
+				c.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return other, result }
+			},
+			"VerifyConnection": func(c *tls.Config) {
+				c.VerifyConnection = func(tls.ConnectionState) error { return result }
+			},
+			"VerifyPeerCertificate": func(c *tls.Config) {
+				c.ClientAuth = tls.RequestClientCert
+				c.VerifyPeerCertificate = func([][]byte, [][]*x509.Certificate) error { return result }
+			},
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				if isServed := startSigning(t, 2, change).try(time.Second); isServed != (result == nil) {
+					t.Errorf("%s returns the error %v, and the client is served: %v", name, result, isServed)
+				}
+			})
+		}
+	}
+}
+
 func TestSessionTickets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startSigning(t, 2, nil)
@@ -228,6 +260,33 @@ func TestStalledHandshakeGivesUpItsPlace(t *testing.T) {
 		}
 		r.expectLog("handshake has stalled", 1)
 	})
+}
+
+// A handshake that has waited for a place still gets its ten seconds. The timer that has begun with its
+// connection ends during the wait for the older client, and after the wait for the younger one.
+func TestWaitForAPlaceIsNoPartOfTheTimeout(t *testing.T) {
+	for _, isOlder := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			r, s := newRig(t, ringtail.Config{}), new(server.Server)
+			r.prepare(s)
+			r.listen(s, tls.VersionTLS13)
+			s.LimitHandshakes(1)
+			r.serve(s)
+			waiter := r.dialTCP()
+			time.Sleep(time.Second)
+			begin := time.Now()
+			go tls.Client(r.dialTCP(), &tls.Config{ServerName: "blocks"}).Handshake() // holds the place for 10 s
+			time.Sleep(time.Second)
+			if !isOlder {
+				waiter = r.dialTCP()
+			}
+			io.WriteString(waiter, partOfHello)
+			r.expectLast(waiter, "")
+			if got := time.Since(begin).Round(time.Second); got != 20*time.Second {
+				t.Errorf("older: %v; the handshake has ended after %v", isOlder, got)
+			}
+		})
+	}
 }
 
 func TestLongHandshakesHaveABound(t *testing.T) {

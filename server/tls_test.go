@@ -3,6 +3,7 @@ package server_test
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -52,6 +53,9 @@ func TestInputOfGoSurvivesThePopOfTheHandshake(t *testing.T) {
 	})
 }
 
+// badRecord is application data that no key decrypts.
+var badRecord = "\x17\x03\x03\x00\x20" + strings.Repeat("x", 32)
+
 func TestBadRecordEndsGo(t *testing.T) {
 	for _, size := range []int{1 << 20, 10} {
 		inVirtualTime(t, func(t *testing.T) {
@@ -70,7 +74,7 @@ func TestBadRecordEndsGo(t *testing.T) {
 			}}, ringtail.Config{}, tls.VersionTLS13)
 			c := r.dial("a").(*tls.Conn).NetConn()
 			synctest.Wait()
-			io.WriteString(c, "\x17\x03\x03\x00\x20"+strings.Repeat("x", 32))
+			io.WriteString(c, badRecord)
 			synctest.Wait()
 			c.Close()
 			time.Sleep(time.Hour)
@@ -79,6 +83,22 @@ func TestBadRecordEndsGo(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBadRecordClosesAnIdleConnection(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := start(t, &server.Server{IdleTimeout: -1}, ringtail.Config{}, tls.VersionTLS13)
+		c := r.dial("").(*tls.Conn)
+		io.WriteString(c.NetConn(), badRecord)
+		if _, err := c.Read(make([]byte, 1)); !strings.Contains(fmt.Sprint(err), "bad record MAC") {
+			t.Errorf("the client has got %v, want an alert", err)
+		}
+		time.Sleep(10 * time.Second)
+		r.expectCloses(1)
+		if err := <-r.closed; !strings.Contains(fmt.Sprint(err), "bad record MAC") {
+			t.Errorf("OnClose got %v", err)
+		}
+	})
 }
 
 func TestCloseNotify(t *testing.T) {
@@ -151,5 +171,26 @@ func TestFailedHandshakeGetsItsAlert(t *testing.T) {
 		time.Sleep(time.Minute)
 		r.expectLog("unsupported versions", 1)
 		r.expectCloses(0)
+	})
+}
+
+func TestIdleTimeoutSparesAHandshake(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := start(t, &server.Server{IdleTimeout: time.Second}, ringtail.Config{}, tls.VersionTLS13)
+		raw := r.dialTCP()
+		time.Sleep(9 * time.Second)
+		r.expect(tls.Client(raw, r.tls), "hello\n")
+	})
+}
+
+// The letters look like the header of a long record, whose rest would never arrive.
+func TestPlaintextOnATLSPortFailsAtOnce(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := start(t, &server.Server{}, ringtail.Config{}, tls.VersionTLS13)
+		begin := time.Now()
+		r.expectLast(r.stall(1, "GET /")[0], "")
+		if got := time.Since(begin); got > time.Second {
+			t.Errorf("the connection was closed after %v", got)
+		}
 	})
 }
