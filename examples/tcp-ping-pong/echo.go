@@ -38,6 +38,7 @@ func serve(ctx context.Context, lib *api.LibOS, addr netip.AddrPort, ready func(
 			return err
 		case c.Op == api.OpAccept && errors.Is(c.Err, syscall.ENETDOWN): // the device has failed for good
 			return c.Err
+		case c.Op == api.OpAccept && errors.Is(c.Err, syscall.ECANCELED): // Shutdown has closed the listener
 		case c.Op == api.OpAccept && c.Err != nil: // such as EMFILE, so try again later
 			fmt.Fprintln(os.Stderr, c.Err)
 			lib.Timer(ln, time.Second)
