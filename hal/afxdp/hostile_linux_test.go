@@ -96,6 +96,7 @@ func TestRxRefusesBadDescriptors(t *testing.T) {
 		"as long as it gets":    {func(_ *fakeKernel, g uint64) []desc { return []desc{{addr: g, size: 1<<32 - 1}} }, rxBadDescriptor, 0},
 		"empty":                 {func(_ *fakeKernel, g uint64) []desc { return []desc{{addr: g}} }, rxBadDescriptor, 0},
 		"twice in one packet":   {func(_ *fakeKernel, g uint64) []desc { return []desc{{g, 300, optContinued}, {g, 60, 0}} }, rxTooLong, 1},
+		"a foreign last piece":  {func(_ *fakeKernel, g uint64) []desc { return []desc{{g, 300, optContinued}, {1 << 40, 60, 0}} }, rxBadDescriptor, 1},
 		"shorter than a header": {func(_ *fakeKernel, g uint64) []desc { return []desc{{addr: g, size: 13}} }, rxRunt, 0},
 		"longer than the longest": {func(k *fakeKernel, g uint64) []desc {
 			return []desc{{g, 1792, optContinued}, {k.fill.peek(0), 1792, optContinued}, {k.fill.peek(1), 9, 0}}

@@ -199,7 +199,6 @@ func TestNoAllocation(t *testing.T) {
 func TestPendingUntilNotFull(t *testing.T) {
 	c := variant{}.cable(t)
 	_, tx := firstQueue(t, c.open(t, "?filter=all&frames=256"))
-	pending := func() bool { _, ok := tx.(hal.Pending).Pending(); return ok }
 	fs, lent := make([]hal.Frame, 1), []hal.Frame(nil)
 	for {
 		n, err := tx.Alloc(fs, 60)
@@ -209,19 +208,18 @@ func TestPendingUntilNotFull(t *testing.T) {
 		if n == 0 {
 			break
 		}
-		if pending() {
-			t.Fatal("a device that is not full is pending")
+		flush(t, tx)
+		if isPending(tx) {
+			t.Fatal("a device that has refused nothing is pending")
 		}
 		lent = append(lent, fs[0])
 	}
-	if !pending() {
+	if !isPending(tx) {
 		t.Error("a full device is not pending")
 	}
 	tx.Release(lent)
-	if err := tx.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	if pending() {
+	flush(t, tx)
+	if isPending(tx) {
 		t.Error("a device that is not full any more is pending")
 	}
 }
@@ -240,18 +238,12 @@ func TestPendingEndsWithDevice(t *testing.T) {
 			c := variant{}.cable(t)
 			dev := c.open(t, "?filter=all&frames=256")
 			_, tx := firstQueue(t, dev)
-			fs := make([]hal.Frame, 1)
-			for n := 1; n > 0; {
-				var err error
-				if n, err = tx.Alloc(fs, 60); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if _, ok := tx.(hal.Pending).Pending(); !ok {
+			allocAll(t, tx)
+			if !isPending(tx) {
 				t.Fatal("a full device is not pending")
 			}
 			end(c, dev)
-			testenv.WaitUntil(t, "the device is not pending", func() bool { _, ok := tx.(hal.Pending).Pending(); return !ok })
+			testenv.WaitUntil(t, "the device is not pending", func() bool { return !isPending(tx) })
 		})
 	}
 }
@@ -263,26 +255,14 @@ func TestFullWithoutCarrier(t *testing.T) {
 	dev := c.open(t, "?filter=all&frames=256")
 	_, tx := firstQueue(t, dev)
 	s := sleeper(t, dev)
-	pending := func() bool { _, ok := tx.(hal.Pending).Pending(); return ok }
-	fs := make([]hal.Frame, 1)
-	alloc := func() (n int) {
-		n, err := tx.Alloc(fs, 60)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return n
-	}
-	for alloc() > 0 {
-	}
-	if !pending() {
+	allocAll(t, tx)
+	if !isPending(tx) {
 		t.Fatal("a full device is not pending")
 	}
 	c.far.Run("ip", "link", "set", "eth0", "down")
 	linkIs(t, dev, hal.LinkDown)
-	if err := tx.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	if alloc(); pending() {
+	flush(t, tx)
+	if alloc(t, tx, 60); isPending(tx) {
 		t.Error("a full device without carrier is pending")
 	}
 	c.far.Run("ip", "link", "set", "eth0", "up")
@@ -290,8 +270,8 @@ func TestFullWithoutCarrier(t *testing.T) {
 		if err := s.Wait(time.Now().Add(testenv.Patience)); err != nil {
 			t.Fatal(err)
 		}
-		alloc()
-		return pending()
+		alloc(t, tx, 60)
+		return isPending(tx)
 	})
 }
 

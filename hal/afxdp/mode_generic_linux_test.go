@@ -23,7 +23,7 @@ func TestGenericModeRefused(t *testing.T) {
 				c.near.Run("ip", strings.Fields(args)...)
 			}
 			c.checkRefusal(t, "m0", "use packet:m0", "native XDP")
-			c.checkRefusal(t, "m0?mode=native", "use packet:m0", "native XDP")
+			c.checkRefusal(t, "m0?mode=native", "ethtool -K SENDER tso off", "native XDP")
 			c.checkRefusal(t, "m0?mode=generic", "", "")
 			if kind == "macvlan" {
 				c.checkRefusal(t, "m0?mode=generic&filter=mac:02:00:00:00:07:07", "its own MAC address only", "MAC address")

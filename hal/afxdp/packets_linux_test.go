@@ -36,31 +36,57 @@ func sleeper(t testing.TB, dev hal.Device) hal.Sleeper {
 // fill gives a packet to the tx queue, and reports whether the queue took it.
 func fill(t testing.TB, tx hal.TxQueue, packet []byte) bool {
 	t.Helper()
-	fs := make([]hal.Frame, 8)
-	n, err := tx.Alloc(fs, len(packet))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n == 0 {
+	fs := alloc(t, tx, len(packet))
+	if len(fs) == 0 {
 		return false
 	}
-	for i := range fs[:n] {
+	for i := range fs {
 		packet = packet[copy(fs[i].Data, packet):]
 	}
-	sent, err := tx.Tx(fs[:n])
+	sent, err := tx.Tx(fs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	tx.Release(fs[sent:n])
-	return sent == n
+	tx.Release(fs[sent:])
+	return sent == len(fs)
 }
 
 // send calls fill and rings the doorbell.
 func send(t testing.TB, tx hal.TxQueue, packet []byte) bool {
 	t.Helper()
 	ok := fill(t, tx, packet)
+	flush(t, tx)
+	return ok
+}
+
+func flush(t testing.TB, tx hal.TxQueue) {
+	t.Helper()
 	if err := tx.Flush(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// alloc returns the frames for a packet, or none if the queue is full.
+func alloc(t testing.TB, tx hal.TxQueue, size int) []hal.Frame {
+	t.Helper()
+	fs := make([]hal.Frame, 8)
+	n, err := tx.Alloc(fs, size)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fs[:n]
+}
+
+// allocAll allocates short packets until the queue refuses one.
+func allocAll(t testing.TB, tx hal.TxQueue) (loans []hal.Frame) {
+	t.Helper()
+	for fs := alloc(t, tx, 60); len(fs) > 0; fs = alloc(t, tx, 60) {
+		loans = append(loans, fs...)
+	}
+	return loans
+}
+
+func isPending(tx hal.TxQueue) bool {
+	_, ok := tx.(hal.Pending).Pending()
 	return ok
 }

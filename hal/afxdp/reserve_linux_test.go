@@ -33,8 +33,8 @@ func kernelSocket(t *testing.T, ns *netlab.Namespace, network, at string) (socke
 	return socket, err
 }
 
-// setLocalUnprivileged calls SetLocal in a namespace, on a thread without CAP_NET_BIND_SERVICE.
-func setLocalUnprivileged(ns *netlab.Namespace, dev hal.Device, l hal.Local) error {
+// doUnprivileged calls f in a namespace, on a thread without CAP_NET_BIND_SERVICE.
+func doUnprivileged(ns *netlab.Namespace, f func() error) error {
 	return ns.Do(func() error {
 		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 		var all [2]unix.CapUserData
@@ -46,7 +46,7 @@ func setLocalUnprivileged(ns *netlab.Namespace, dev hal.Device, l hal.Local) err
 		if err := unix.Capset(&header, &fewer[0]); err != nil {
 			return err
 		}
-		return errors.Join(hal.SetLocal(dev, l), unix.Capset(&header, &all[0]))
+		return errors.Join(f(), unix.Capset(&header, &all[0]))
 	})
 }
 
@@ -130,7 +130,8 @@ func TestPortFilterRefusesKernelsServer(t *testing.T) {
 			t.Errorf("%+v: %v", server, err)
 		}
 		hal.SetLocal(dev, hal.Local{})
-		if err := setLocalUnprivileged(c.near, dev, kernelsAddrs); !errors.Is(err, server.want) {
+		err = doUnprivileged(c.near, func() error { return hal.SetLocal(dev, kernelsAddrs) })
+		if !errors.Is(err, server.want) {
 			t.Errorf("%+v, without CAP_NET_BIND_SERVICE: %v", server, err)
 		}
 		if warning := dev.Info().Warning; strings.Contains(warning, "CAP_NET_BIND_SERVICE") != (server.want == nil) {
@@ -138,6 +139,29 @@ func TestPortFilterRefusesKernelsServer(t *testing.T) {
 		}
 		hal.SetLocal(dev, hal.Local{})
 		socket.Close()
+	}
+}
+
+// Without CAP_NET_BIND_SERVICE, an inspection warns of exactly the ports that cannot be reserved.
+func TestInspectionWarnsOfPrivilegedPorts(t *testing.T) {
+	c := sharedCable(t)
+	c.near.Run("sysctl", "-w", "net.ipv4.ip_unprivileged_port_start=500")
+	err := doUnprivileged(c.near, func() error {
+		i, err := findInterface("veth0")
+		if err != nil {
+			return err
+		}
+		defer i.nl.Close()
+		for port, want := range map[uint16]bool{499: true, 500: false} {
+			fact := i.portsFact([]hal.Port{{Proto: iphdr.TCP, Number: port}})
+			if strings.Contains(fact.Warning, "CAP_NET_BIND_SERVICE") != want {
+				t.Errorf("port %d: the warning is %q", port, fact.Warning)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
 
