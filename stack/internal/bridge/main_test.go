@@ -37,12 +37,29 @@ func bridges(t *testing.T, c loopback.Config) (a, b *Bridge) {
 	return a, b
 }
 
+// newBridge returns a bridge whose device has no peer.
+func newBridge(t *testing.T, opt Options) *Bridge {
+	t.Helper()
+	dev, peer, err := loopback.Pair(loopback.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { dev.Close(); peer.Close() })
+	br, err := New(dev, opt)
+	if err != nil {
+		t.Fatal(err)
+	}
+	br.Attach(discardStack{})
+	return br
+}
+
 // wrappedStack is a stack whose packets stay in its bridge.
 type wrappedStack struct {
 	st     *stack.Stack
 	bridge *Bridge
 	route  *stack.Route
 	ep     stack.NetworkEndpoint
+	ip     *iplayer.Wrapper
 }
 
 func newWrappedStack(t *testing.T, from, to string) wrappedStack {
@@ -79,7 +96,7 @@ func newWrappedStack(t *testing.T, from, to string) wrappedStack {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return wrappedStack{st, br, r, ep}
+	return wrappedStack{st, br, r, ep, &w}
 }
 
 // discardStack takes the place of a stack, and drops all packets.

@@ -1,6 +1,8 @@
 package bridge
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -66,5 +68,19 @@ func TestShortBurst(t *testing.T) {
 	br.receiver.setQueues(pollable, delaying)
 	if more, err := br.Receive(64, false); more || err != nil || pollable.calls != 1 || delaying.calls != 2 {
 		t.Errorf("asked %d and %d times: %v, %v", pollable.calls, delaying.calls, more, err)
+	}
+}
+
+// gVisor's TCP gets to acknowledge during a long burst, whether or not its segments are coalesced.
+func TestTCPRunsDuringALongBurst(t *testing.T) {
+	const size = 100
+	for _, merge := range []int{0, ipv6HeadersLen + 4*size + size/2} {
+		runs := 0
+		r := newRunRig(t, false)
+		r.bridge = newBridge(t, Options{Merge: merge, ProcessTCP: func() { runs++ }})
+		r.bridge.ReceiveFrames(r.burst(slices.Repeat([]string{strings.Repeat("x", size)}, 3*processTCPAfter)...))
+		if runs != 3 {
+			t.Errorf("with Merge %d, TCP has run %d times, want 3", merge, runs)
+		}
 	}
 }

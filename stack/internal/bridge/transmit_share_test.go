@@ -7,52 +7,77 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/loopback"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// A narrowQueue takes only as many frames as the test allows, and records them.
+// A narrowQueue lends and takes only as many frames as the test allows, and records them.
 type narrowQueue struct {
-	room int
-	sent [][]byte
+	room    int // how many more frames it lends
+	refuses int // how many frames at the end of each Tx it leaves
+	lent    int
+
+	taken, sent               [][]byte // before and after the doorbell
+	allocErr, txErr, flushErr error
 }
 
 func (q *narrowQueue) Alloc(frames []hal.Frame, size int) (int, error) {
-	if q.room == 0 {
-		return 0, nil
+	if q.room == 0 || q.allocErr != nil {
+		return 0, q.allocErr
 	}
 	q.room--
+	q.lent++
 	frames[0].Lend(make([]byte, size), 0, size, 0)
 	return 1, nil
 }
 
-func (q *narrowQueue) Tx(frames []hal.Frame) (int, error) {
-	for _, f := range frames {
-		q.sent = append(q.sent, f.Data)
+func (q *narrowQueue) Pack(frames []hal.Frame, p hal.Parcel) (int, error) {
+	n, err := q.Alloc(frames, p.Len())
+	if n > 0 {
+		copy(frames[0].Data, slices.Concat(p.Pieces(nil)...))
+		p.Release()
 	}
-	return len(frames), nil
+	return n, err
 }
 
-func (q *narrowQueue) Flush() error        { return nil }
-func (q *narrowQueue) Release([]hal.Frame) {}
+func (q *narrowQueue) Tx(frames []hal.Frame) (int, error) {
+	n := max(len(frames)-q.refuses, 0)
+	for _, f := range frames[:n] {
+		q.taken = append(q.taken, f.Data)
+	}
+	q.lent -= n
+	return n, q.txErr
+}
 
-// A fullBridge is a bridge whose device is full, and whose shares have used up their credit.
+func (q *narrowQueue) Flush() error {
+	q.sent, q.taken = append(q.sent, q.taken...), nil
+	return q.flushErr
+}
+
+func (q *narrowQueue) Release(frames []hal.Frame) { q.lent -= len(frames) }
+
+// A fullBridge is a serial bridge whose device has no room at first.
 type fullBridge struct {
 	*Bridge
 	queue *narrowQueue
 	now   time.Duration
 }
 
+// newIdleBridge returns a fullBridge to which nothing was written.
+func newIdleBridge(t *testing.T) *fullBridge {
+	f := &fullBridge{queue: new(narrowQueue)}
+	f.Bridge = newBridge(t, Options{Serial: true, Now: func() int64 { return int64(f.now) }})
+	f.transmitter.queue, f.packer = f.queue, f.queue
+	t.Cleanup(f.Discard)
+	return f
+}
+
+// newFullBridge returns a fullBridge in which a packet waits, and whose shares have used up their credit.
 func newFullBridge(t *testing.T) *fullBridge {
-	br, _ := bridges(t, loopback.Config{})
-	t.Cleanup(br.Discard)
-	f := &fullBridge{Bridge: br, queue: new(narrowQueue)}
-	br.transmitter.queue = f.queue
-	br.transmitter.now = func() int64 { return int64(f.now) }
+	f := newIdleBridge(t)
 	f.WriteFrame(tcpFrame(0, push, 1, 1))
-	for i := range br.transmitter.shares {
-		br.transmitter.shares[i].credit = -100
+	for i := range f.shares {
+		f.shares[i].credit = -100
 	}
 	return f
 }
