@@ -167,6 +167,45 @@ func TestRingDrops(t *testing.T) {
 	}
 }
 
+// openSlotPair is openSocketPair for a queue with a ring of slots. fill hands the next slot over, with a packet that begins
+// with its virtio-net header.
+func openSlotPair(t *testing.T) (q *slotQueue, fill func(packet []byte, status uint32), kernel *os.File) {
+	fd, kernel := netiftest.SocketPair(t)
+	ring := slotRing{slotLayout: slotLayout{bytes: slotBlock, width: 1}, mem: make([]byte, slotBlock), slots: slotBlock / slotSize}
+	q = newSlotQueue(&interfaceState{ifname: "test0"}, ring)
+	q.Open(fd)
+	t.Cleanup(func() { unix.Close(q.Retire()) })
+	filled := 0
+	return q, func(packet []byte, status uint32) {
+		const start = 66 // of the virtio-net header
+		s := ring.at(filled % ring.slots)
+		filled++
+		stored := copy(s[start:], packet)
+		*s.header() = unix.Tpacket2Hdr{
+			Status: unix.TP_STATUS_USER | status, Mac: start + offload.VirtioLen,
+			Len: uint32(len(packet) - offload.VirtioLen), Snaplen: uint32(stored - offload.VirtioLen),
+		}
+	}, kernel
+}
+
+// A slot without a valid packet is counted, and does not hold up the packet behind it.
+func TestSlotDrops(t *testing.T) {
+	q, fill, _ := openSlotPair(t)
+	for _, p := range badPackets()[devqueue.RxBadHeader] {
+		fill(p, 0)
+	}
+	fill(make([]byte, offload.VirtioLen+13), 0)
+	fill(make([]byte, 9000), unix.TP_STATUS_COPY) // the socket has discarded the packet
+	fill(make([]byte, offload.VirtioLen+14), 0)
+	fs := make([]hal.Frame, 8)
+	if n, err := q.Rx(fs); n != 1 || err != nil || len(fs[0].Data) != 14 {
+		t.Errorf("Rx = %d, %v, want only the last packet", n, err)
+	}
+	if bad, runts := q.Dropped(devqueue.RxBadHeader), q.Dropped(devqueue.RxRunt); bad != 3 || runts != 1 {
+		t.Errorf("%d bad headers and %d runts are counted, want 3 and 1", bad, runts)
+	}
+}
+
 func TestSentDrops(t *testing.T) {
 	_, tx, kernel := openSocketPair(t)
 	netiftest.SentDrops(t, tx, kernel, func() map[string]uint64 {

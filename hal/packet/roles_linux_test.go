@@ -19,8 +19,12 @@ const roleVar = "RINGTAIL_PACKET_TEST_ROLE"
 // nobody is an unprivileged user.
 const nobody = 65534
 
-// runRole runs a role, which is "probe" or a spec to open, and returns the exit code.
+// runRole runs a role, which is "probe", a spec to open, or "describe" and a spec. It returns the exit code.
 func runRole(role string) int {
+	if spec, ok := strings.CutPrefix(role, "describe "); ok {
+		fmt.Println(describe(spec))
+		return 0
+	}
 	if role == "probe" {
 		fmt.Println(probe())
 		return 0
@@ -34,6 +38,54 @@ func runRole(role string) int {
 	i := dev.Info()
 	fmt.Println("opened", i.Name, i.Mode, i.Queues)
 	return 0
+}
+
+// describe returns the facts about a spec, and the kind of receive queue and the warning of a device that is limited to
+// a receive buffer of 208 KiB.
+func describe(spec string) (string, error) {
+	s, err := hal.ParseSpec(spec)
+	if err != nil {
+		return "", err
+	}
+	c, _ := fromSpec(s)
+	facts, err := inspect(c)
+	if err != nil {
+		return "", err
+	}
+	c.bufferLimit = 208 << 10
+	dev, err := Open(c)
+	if err != nil {
+		return fmt.Sprint(facts), err
+	}
+	defer dev.Close()
+	return fmt.Sprintf("%v %T, warning %q", facts, dev.(*device).queues[0].rx, dev.Info().Warning), nil
+}
+
+// Before Linux 6.2, a GSO packet of UDP would stall the default ring. With the personality UNAME26, the kernel reports a
+// version that is older than that.
+func TestOldKernel(t *testing.T) {
+	const uname26 = 0x20000
+	ours, _ := cable(t)
+	for spec, wants := range map[string][]string{
+		"packet:veth0":             {"the default receive ring only with --addr kernel", "rxQueue", "no receive ring before Linux 6.2"},
+		"packet:veth0?addr=kernel": {"no UDP GSO (it needs Linux 6.2)", `slotQueue, warning ""`},
+	} {
+		out, err := netiftest.Restart(t, roleVar+"=describe "+spec, func(cmd *exec.Cmd) error {
+			return ours.Do(func() error {
+				old, _, errno := unix.RawSyscall(unix.SYS_PERSONALITY, uname26, 0, 0) // of this thread, and so of the child
+				if errno != 0 {
+					return errno
+				}
+				defer unix.RawSyscall(unix.SYS_PERSONALITY, old, 0, 0)
+				return cmd.Start()
+			})
+		})
+		for _, want := range wants {
+			if !strings.Contains(out, want) {
+				t.Errorf("%s: %v, %s; want %q", spec, err, out, want)
+			}
+		}
+	}
 }
 
 func TestCapabilities(t *testing.T) {

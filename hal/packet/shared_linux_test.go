@@ -2,6 +2,7 @@ package packet
 
 import (
 	"errors"
+	"net/netip"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -77,5 +78,30 @@ func TestSharedAddrFailsWhenMACChanges(t *testing.T) {
 	rx, _ := netiftest.Queues(t, dev)
 	if err := netiftest.ReceiveUntilError(rx, sleeper); !errors.Is(err, unix.EADDRNOTAVAIL) {
 		t.Errorf("Rx: %v, want EADDRNOTAVAIL", err)
+	}
+}
+
+// A listener for all addresses has a port of each family. Those of a family without an address leave their room to the others.
+func TestPortsWithoutAddressTakeNoRoom(t *testing.T) {
+	shared := sharedRules{addrs: []netip.Addr{four}}
+	for port := range uint16(3000) {
+		for _, addr := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
+			shared.ports = append(shared.ports, sharedaddr.Port{Proto: unix.IPPROTO_TCP, At: netip.AddrPortFrom(addr, port)})
+		}
+	}
+	if n := len(filterRules{shared: &shared}.compile()); n > unix.BPF_MAXINSNS {
+		t.Errorf("the filter for 3,000 listeners has %d instructions", n)
+	}
+}
+
+// The numbers of a closed device's descriptors may belong to other sockets.
+func TestClosedDeviceRefusesChanges(t *testing.T) {
+	dev, _ := openOnCable(t, Config{sharesAddr: true})
+	dev.Close()
+	if err := dev.(sharedaddr.Device).SetPorts(nil); err != hal.ErrClosed {
+		t.Errorf("SetPorts: %v, want ErrClosed", err)
+	}
+	if err := hal.SetLocal(dev, hal.Local{}); err != hal.ErrClosed {
+		t.Errorf("SetLocal: %v, want ErrClosed", err)
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// openOnTAP opens a device with a ring of 80 slots on a new TAP. The device has received a packet when send
+// openOnTAP opens a device on a new TAP. Its default ring has 80 slots. The device has received a packet when send
 // returns, which takes a virtio-net header and the packet.
-func openOnTAP(t *testing.T) (dev *device, send func([]byte)) {
+func openOnTAP(t *testing.T, c Config) (dev *device, send func([]byte)) {
 	t.Helper()
 	_, ns, _ := hosts(t)
 	var tap *os.File
@@ -30,7 +30,8 @@ func openOnTAP(t *testing.T) (dev *device, send func([]byte)) {
 		return unix.IoctlIfreq(int(tap.Fd()), unix.TUNSETIFF, request)
 	}))
 	ns.Run("ip", "link", "set", "tap0", "up")
-	opened, err := Open(Config{Name: "tap0", NetNS: ns.Path(), slotBytes: 2 * slotBlock})
+	c.Name, c.NetNS, c.slotBytes = "tap0", ns.Path(), 2*slotBlock
+	opened, err := Open(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +66,7 @@ func ufoPacket(to hal.MAC) []byte {
 // The newest kernels drop only the one packet, and do not stall. So .ci/lab/lab also runs this test on old kernels.
 func TestStalledRingIsReplaced(t *testing.T) {
 	t.Parallel()
-	dev, send := openOnTAP(t)
+	dev, send := openOnTAP(t, Config{})
 	send(ufoPacket(dev.mac))
 	testenv.WaitUntil(t, "the warning reports a new ring", func() bool { return strings.Contains(dev.Info().Warning, "was replaced") })
 	send(plainPacket(dev.mac))
@@ -76,7 +77,7 @@ func TestStalledRingIsReplaced(t *testing.T) {
 
 // A ring that is full drops packets too, and may be empty by the time of the check.
 func TestFullRingIsNotReplaced(t *testing.T) {
-	dev, send := openOnTAP(t)
+	dev, send := openOnTAP(t, Config{})
 	for range 100 {
 		send(plainPacket(dev.mac))
 	}

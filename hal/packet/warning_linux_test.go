@@ -66,3 +66,26 @@ func TestWarnsOfForwarding(t *testing.T) {
 	waitForWarning(t, netiftest.Open(t, ours, "packet:veth0?mac=02:00:00:00:07:07"), "")
 	waitForWarning(t, netiftest.Open(t, ours, "packet:veth0?addr=kernel"), "")
 }
+
+// A netlink socket that overflows loses notifications, so the device then reads the kernel's state again.
+func TestLostNotifications(t *testing.T) {
+	ours, _ := cable(t)
+	dev := netiftest.Open(t, ours, "packet:veth0").(*device)
+	if err := dev.SetLocal(hal.Local{Addrs: []netip.Addr{four}}); err != nil {
+		t.Fatal(err)
+	}
+	dev.watch.Close()
+	netiftest.Shell(ours, "ip link set veth0 mtu 1400; ip address add 10.78.0.2/24 dev veth0")
+	dev.notificationsLost()
+	before := dev.Info()
+	if before.MTU != 1400 || !strings.Contains(before.Warning, "10.78.0.2") {
+		t.Errorf("the device has the MTU %d and the warning %q", before.MTU, before.Warning)
+	}
+
+	// A closed device has no socket in the interface's namespace, and must not ask another namespace.
+	dev.Close()
+	dev.notificationsLost()
+	if after := dev.Info(); after.Warning != before.Warning {
+		t.Errorf("after Close the warning has become %q", after.Warning)
+	}
+}
