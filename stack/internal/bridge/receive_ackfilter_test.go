@@ -59,20 +59,21 @@ func TestACKFilter(t *testing.T) {
 		first, next received
 		want        bool
 	}{
-		"a longer block":        {first, received{1, ack, 100, 7, sack(200, far+50), 0}, true},
-		"a second block":        {first, received{1, ack, 100, 7, sack(far+70, far+80, 200, far), 0}, true},
-		"acknowledged by now":   {received{1, ack, 100, 7, sack(200, 300), 0}, received{1, ack, 300, 7, sack(400, 2*far), 0}, true},
-		"a block less":          {first, received{1, ack, 100, 7, sack(far+70, far+80), 0}, false},
-		"no longer a loss":      {first, received{1, ack, far, 7, nil, 0}, false},
-		"a short window":        {received{1, ack, 100, 7, sack(200, 300), 0}, received{1, ack, 100, 7, sack(200, 400), 0}, false},
-		"in another order":      {first, received{1, ack, 99, 7, sack(200, far+50), 0}, false},
-		"another window":        {first, received{1, ack, 100, 8, sack(200, far+50), 0}, false},
-		"of another connection": {first, received{2, ack, 100, 7, sack(200, far+50), 0}, false},
-		"with payload":          {first, received{1, ack, 100, 7, sack(200, far+50), 1}, false},
-		"payload before":        {received{1, ack, 100, 7, sack(200, far), 1}, received{1, ack, 100, 7, sack(200, far+50), 0}, false},
-		"the end":               {first, received{1, ack | header.TCPFlagFin, 100, 7, sack(200, far+50), 0}, false},
-		"a duplicate after":     {first, received{1, ack, 2 * far, 7, sack(50, 60), 0}, false},
-		"a duplicate reported":  {received{1, ack, 100, 7, sack(50, 60, 200, far), 0}, received{1, ack, 100, 7, sack(200, far+50), 0}, false},
+		"a longer block":         {first, received{1, ack, 100, 7, sack(200, far+50), 0}, true},
+		"a second block":         {first, received{1, ack, 100, 7, sack(far+70, far+80, 200, far), 0}, true},
+		"acknowledged by now":    {received{1, ack, 100, 7, sack(200, 300), 0}, received{1, ack, 300, 7, sack(400, 2*far), 0}, true},
+		"a block less":           {first, received{1, ack, 100, 7, sack(far+70, far+80), 0}, false},
+		"no longer a loss":       {first, received{1, ack, far, 7, nil, 0}, false},
+		"a short window":         {received{1, ack, 100, 7, sack(200, 300), 0}, received{1, ack, 100, 7, sack(200, 400), 0}, false},
+		"in another order":       {first, received{1, ack, 99, 7, sack(200, far+50), 0}, false},
+		"another window":         {first, received{1, ack, 100, 8, sack(200, far+50), 0}, false},
+		"of another connection":  {first, received{2, ack, 100, 7, sack(200, far+50), 0}, false},
+		"with payload":           {first, received{1, ack, 100, 7, sack(200, far+50), 1}, false},
+		"payload before":         {received{1, ack, 100, 7, sack(200, far), 1}, received{1, ack, 100, 7, sack(200, far+50), 0}, false},
+		"the end":                {first, received{1, ack | header.TCPFlagFin, 100, 7, sack(200, far+50), 0}, false},
+		"a duplicate after":      {first, received{1, ack, 2 * far, 7, sack(50, 60), 0}, false},
+		"a duplicate in a block": {received{1, ack, 100, 7, sack(300, 400, 200, far), 0}, received{1, ack, 100, 7, sack(200, far+50), 0}, false},
+		"a duplicate reported":   {received{1, ack, 100, 7, sack(50, 60, 200, far), 0}, received{1, ack, 100, 7, sack(200, far+50), 0}, false},
 	} {
 		chain, next := []hal.Frame{c.first.frame()}, []hal.Frame{c.next.frame()}
 		h, err := offload.Parse(chain[0].Data)
@@ -85,6 +86,11 @@ func TestACKFilter(t *testing.T) {
 				t.Errorf("%s: acknowledgement %d is left out: %v, want %v", name, i, got, want)
 			}
 		}
+		next[0].Data[0]++
+		if f.supersedes(next, chain, &h) {
+			t.Errorf("%s: a frame for another host replaces an acknowledgement", name)
+		}
+		next[0].Data[0]--
 		next[0].Meta.CsumValid = false
 		if f.supersedes(next, chain, &h) {
 			t.Errorf("%s: a packet with a wrong checksum replaces an acknowledgement", name)

@@ -87,3 +87,15 @@ func TestDiscardReceivedReleasesTheFramesReadAhead(t *testing.T) {
 		t.Errorf("%d discarded packets have arrived, and %d frames are kept", s.answered, s.lent)
 	}
 }
+
+// If the device fails while the bridge reads ahead, Receive returns the error after the earlier frames.
+func TestErrorFollowsTheFramesReadAhead(t *testing.T) {
+	s, br := newSYNSource(t, 10)
+	s.err = hal.ErrClosed
+	if br.ReadAhead() || br.ReadAhead() {
+		t.Error("a device that has failed is reported as empty")
+	}
+	if _, err := br.Receive(rxBurst, false); err != hal.ErrClosed || s.answered != 10 {
+		t.Errorf("Receive returns %v after %d of 10 frames", err, s.answered)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -96,5 +97,9 @@ func TestEarlyDemux(t *testing.T) {
 				t.Errorf("%s: taken early %v, and received %v; want %v", name, early, came, c.early)
 			}
 		}
+	}
+	mapped, _ := offload.Parse(ipFrame(netip.MustParseAddr("fd00::2"), netip.MustParseAddr("::ffff:224.0.0.251"), iphdr.UDP, []byte{5: 8, 7: 0}))
+	if a.receiver.demux.isPlainMulticast(&mapped) {
+		t.Error("an IPv6 packet may reach the members of an IPv4 group")
 	}
 }

@@ -1,54 +1,40 @@
 package bridge
 
 import (
-	"encoding/binary"
 	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
-	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/iplayer"
 	"gvisor.dev/gvisor/pkg/tcpip/faketime"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
 )
 
-// A fragment has 8 bytes of payload.
 type fragment struct {
-	from, to netip.Addr
-	proto    uint8
-	id       uint16
-	offset   uint16
-	isLast   bool
+	from, to   netip.Addr
+	proto      uint8
+	id, offset uint16
+	isLast     bool
 }
 
-func (f fragment) frame(to hal.MAC) []byte {
+// frame returns the fragment in a frame for the MAC address 0.
+func (f fragment) frame(payload []byte) []byte {
 	more := uint8(1)
 	if f.isLast {
 		more = 0
 	}
-	src, dst := gv.Address(f.from), gv.Address(f.to)
-	if f.to.Is4() {
-		b := make([]byte, ipv4HeadersLen+8)
-		copy(b, to[:])
-		binary.BigEndian.PutUint16(b[12:], iphdr.EtherIPv4)
-		header.IPv4(b[hal.EthernetHeaderLen:]).Encode(&header.IPv4Fields{
-			TotalLength: iphdr.V4Len + 8, ID: f.id, Flags: more, FragmentOffset: f.offset, TTL: 64, Protocol: f.proto,
-			SrcAddr: src, DstAddr: dst,
-		})
-		fixIP(b)
-		return b
+	if f.to.Is6() {
+		extension := []byte{f.proto, 0, byte(f.offset >> 8), byte(f.offset) | more, 0, 0, byte(f.id >> 8), byte(f.id)}
+		return ipFrame(f.from, f.to, header.IPv6FragmentHeader, extension, payload)
 	}
-	b := make([]byte, ipv6HeadersLen+header.IPv6FragmentHeaderSize+8)
-	copy(b, to[:])
-	binary.BigEndian.PutUint16(b[12:], iphdr.EtherIPv6)
-	header.IPv6(b[hal.EthernetHeaderLen:]).Encode(&header.IPv6Fields{
-		PayloadLength: header.IPv6FragmentHeaderSize + 8, TransportProtocol: header.IPv6FragmentHeader, HopLimit: 64,
-		SrcAddr: src, DstAddr: dst,
-	})
-	copy(b[ipv6HeadersLen:], []byte{f.proto, 0, byte(f.offset >> 8), byte(f.offset) | more, 0, 0, byte(f.id >> 8), byte(f.id)})
+	b := ipFrame(f.from, f.to, f.proto, payload)
+	ip := header.IPv4(b[hal.EthernetHeaderLen:])
+	ip.SetID(f.id)
+	ip.SetFlagsFragmentOffset(more, f.offset)
+	fixIP(b)
 	return b
 }
 
@@ -80,7 +66,11 @@ func TestFragmentsAreReassembledOrCounted(t *testing.T) {
 		tracker, notified := &host.bridge.gvisor.incomplete, 0
 		tracker.clock = clock
 		tracker.notify = func(_ string, fragments uint64) { notified += int(fragments) }
-		receive := func(f fragment) { host.bridge.ReceiveFrames([]hal.Frame{{Data: f.frame(mac(host.bridge))}}) }
+		receive := func(f fragment) {
+			frame := f.frame(make([]byte, 8))
+			copy(frame, host.bridge.LinkAddress())
+			host.bridge.ReceiveFrames([]hal.Frame{{Data: frame}})
+		}
 
 		f := fragment{from: netip.MustParseAddr(peer), to: netip.MustParseAddr(local), proto: iphdr.UDP}
 		other := f
@@ -99,8 +89,12 @@ func TestFragmentsAreReassembledOrCounted(t *testing.T) {
 		}
 
 		want := 2 * c.others
-		if !c.isComplete {
-			want += 3
+		if !c.isComplete { // the last fragment belongs to a new packet, whose other fragments follow
+			f.isLast = false
+			for _, f.offset = range []uint16{0, 8} {
+				receive(f)
+			}
+			want += 2
 		}
 		clock.Advance(reassemblyTime)
 		if got := int(host.bridge.Drops()[DropFragment]); got != want || notified != want {

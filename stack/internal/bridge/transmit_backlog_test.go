@@ -37,6 +37,7 @@ var senders = []sender{
 	{"a flow with GSO", segment{ownPort, push, nil, 3000}, writeAsFlow},
 	{"another core", segment{relayedPort, push, nil, 900}, writeRelayed},
 	{"a router", segment{forwardedPort, push, nil, 900}, writeForwarded},
+	{"a router with a peer's reply", segment{forwardedPort, header.TCPFlagSyn | ack, nil, 0}, writeForwarded},
 	{"a listener", segment{replyPort, header.TCPFlagSyn | ack, nil, 0}, (*Bridge).writePacket},
 }
 
@@ -210,8 +211,8 @@ func TestFailureOfTheDeviceIsReported(t *testing.T) {
 				for _, s := range senders {
 					l.write(s)
 				}
-				for _, flush := range []func() (bool, error){l.Flush, l.FlushOwn} {
-					if waiting, err := flush(); waiting || err != hal.ErrClosed {
+				for _, send := range []func() (bool, error){l.Flush, l.FlushOwn} {
+					if waiting, err := send(); waiting || err != hal.ErrClosed {
 						t.Errorf("a flush returns %v, %v", waiting, err)
 					}
 				}
@@ -252,5 +253,27 @@ func TestMarkIsPassedWithItsLastPacket(t *testing.T) {
 		if f.Flush(); f.StageOf(later) != Sent {
 			t.Error("a socket waits for a device that has failed")
 		}
+	}
+}
+
+// Senders are held back until the backlog is empty. A backlog that is never empty needs no growing memory.
+func TestCongestionLastsUntilTheBacklogIsEmpty(t *testing.T) {
+	f, data := newIdleBridge(t), tcpFrame(1, push, 1, 1000)
+	for range congestedBytes/len(data) + 1 {
+		f.WriteFrame(data)
+	}
+	if !f.Congested() {
+		t.Errorf("%d bytes are no congestion", f.Backlog())
+	}
+	f.send(f.Unsent() - 3)
+	for range 1000 {
+		f.WriteFrame(data)
+		f.send(1)
+	}
+	if !f.Congested() || cap(f.backlog) > 500 {
+		t.Errorf("3 packets wait in a backlog with room for %d, and Congested returns %v", cap(f.backlog), f.Congested())
+	}
+	if f.send(3); f.Congested() {
+		t.Error("an empty backlog is congested")
 	}
 }

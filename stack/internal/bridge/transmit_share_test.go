@@ -2,11 +2,13 @@ package bridge
 
 import (
 	"encoding/binary"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -147,6 +149,8 @@ func TestOnlyProvokedPacketsWaitInAShare(t *testing.T) {
 		{"ping", icmpFrame(4, uint8(header.ICMPv4Echo)), backlog},
 		{"IPv6 ping", icmpFrame(6, uint8(header.ICMPv6EchoRequest)), backlog},
 		{"neighbour solicitation", icmpFrame(6, uint8(header.ICMPv6NeighborSolicit)), backlog},
+		{"fragment of TCP", fragment{to: netip.IPv4Unspecified(), from: netip.IPv4Unspecified(), proto: iphdr.TCP}.frame(nil), backlog},
+		{"truncated packet", synAck(1)[:ipv4HeadersLen], backlog},
 		{"pure ACK", tcpFrame(1, ack, 1, 0), shareUnpaced},
 		{"SYN-ACK", synAck(1), shareReplies},
 		{"reset of a SYN", tcpFrame(1, header.TCPFlagRst|ack, 0, 0), shareReplies},
@@ -169,9 +173,13 @@ func TestOnlyProvokedPacketsWaitInAShare(t *testing.T) {
 func TestFloodGetsASmallShareOfAFullDevice(t *testing.T) {
 	f := newFullBridge(t)
 	data, reply := tcpFrame(1, push, 1, 1000), synAck(2)
+	for range 500 { // the time before the flood earns it next to nothing
+		f.WriteFrame(data)
+		f.send(1)
+	}
 	var sent [][]byte
-	for range 200 {
-		for range 50 {
+	for range 500 {
+		for range 20 {
 			f.WriteFrame(reply)
 		}
 		f.WriteFrame(data)
@@ -186,13 +194,52 @@ func TestFloodGetsASmallShareOfAFullDevice(t *testing.T) {
 	}
 }
 
+// Whether the host's own packets find room or not, they cannot keep a reply from being sent.
+func TestEverySenderEarnsCreditForReplies(t *testing.T) {
+	for _, s := range senders[:4] { // those of the host itself
+		for _, room := range []int{0, 1} {
+			l := &ledger{fullBridge: newFullBridge(t), t: t}
+			l.WriteFrame(synAck(2))
+			for range 100 {
+				l.queue.room = 2
+				l.FlushOwn()
+				l.queue.room = room
+				l.write(s)
+			}
+			l.queue.room = 0
+			l.write(s)
+			if l.HasShared() {
+				t.Errorf("with %d free frames, a reply still waits behind the packets of %s", room, s.name)
+			}
+		}
+	}
+}
+
+// A router whose device is full of forwarded packets still answers, and a flood of replies does not stop it.
+func TestRepliesGetAnEighthBesideForwardedPackets(t *testing.T) {
+	f := newFullBridge(t)
+	data, reply := tcpFrame(1, push, 1, 1000), synAck(2)
+	for range 500 {
+		f.RelayFrame(data)
+		f.WriteFrame(reply)
+	}
+	sent := f.send(300)
+	if others, replies := count(sent, data)*len(data), count(sent, reply)*len(reply); replies < others/10 || replies > others/6 {
+		t.Errorf("%d bytes of replies were sent beside %d of other packets, want an eighth", replies, others)
+	}
+}
+
 func TestRepliesToOthersPassAFlood(t *testing.T) {
+	pong := func(to string) []byte {
+		return ipFrame(netip.IPv6Loopback(), netip.MustParseAddr(to), iphdr.ICMPv6, []byte{byte(header.ICMPv6EchoReply), 7: 0})
+	}
 	for _, c := range []struct {
 		name   string
 		flood  func(i uint32) []byte
 		honest []byte
 	}{
 		{"one peer floods", func(uint32) []byte { return synAck(1) }, synAck(2)},
+		{"one IPv6 peer floods", func(uint32) []byte { return pong("fd00::2") }, pong("fd00::3")},
 		{"forged addresses", synAck, arpFrame(header.ARPReply)},
 	} {
 		f := newFullBridge(t)
@@ -287,5 +334,8 @@ func TestDroppedPacketsEarnNoCredit(t *testing.T) {
 	}
 	if backlog := f.Backlog(); backlog > limit+limit/4+burstCredit {
 		t.Errorf("%d bytes wait for the device, with a limit of %d", backlog, limit)
+	}
+	if unsent, dropped := f.Unsent(), int(f.Drops()[DropBacklogFull]); unsent+dropped != 2001 {
+		t.Errorf("of 2001 packets, %d wait and %d are counted as dropped", unsent, dropped)
 	}
 }
