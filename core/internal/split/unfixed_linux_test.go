@@ -101,13 +101,18 @@ func TestRestartsOnUnfixedKernel(t *testing.T) {
 		m := newMachine(t, 0)
 		old := m.start("packet:eth0")
 		check(t, old.listen())
-		successor := m.startUnfixed()
-		m.restart(old, successor)
-		if conns := m.inside.Run("ss", "--no-header", "--tcp", "dst", "10.1.0.1"); conns != "" {
-			t.Errorf("the kernel carries a remote client instead of the host:\n%s", conns)
+		successors := []*member{m.startUnfixed(), m.startUnfixed()}
+		for _, successor := range successors {
+			m.restart(old, successor)
+			if conns := m.inside.Run("ss", "--no-header", "--tcp", "dst 10.1.0.1 or dst [fd01::1]"); conns != "" {
+				t.Errorf("the kernel carries a remote client instead of the host:\n%s", conns)
+			}
+			old = successor
 		}
-		check(t, successor.exit())
-		wantInLog(t, successor.log.String(), kernelbug.Cause, warning)
+		check(t, old.exit())
+		for _, successor := range successors {
+			wantInLog(t, successor.log.String(), kernelbug.Cause, warning)
+		}
 	})
 
 	t.Run("from a predecessor that offers its port late", func(t *testing.T) {
