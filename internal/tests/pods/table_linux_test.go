@@ -370,6 +370,13 @@ var setUps = []setUp{
 		clients: append(client{from: "10.9.1.1", want: refused}.times(3), direct),
 	},
 	{
+		name: "rule for incoming packets", // the route back is fine
+		machine: `rule add pref 20 lookup local
+			rule del pref 0
+			rule add pref 10 from 10.9.0.2 iif eth0 blackhole`,
+		clients: []client{direct, {from: "10.9.0.2", want: refused}},
+	},
+	{
 		name:    "IPsec policy",
 		machine: "xfrm policy add src 10.9.0.2 dst 10.0.0.2 dir in tmpl proto esp mode transport",
 		clients: []client{direct, {from: "10.9.0.2", want: refused}},
