@@ -81,7 +81,7 @@ func TestTable(t *testing.T) {
 						m.want(client, theHost)
 					}
 					if strings.Contains(name, "proxy") {
-						m.wait(2 * proxyCheckTime)
+						m.wait(2 * time.Second) // as SECURITY.md allows
 					}
 					arrange(m)
 					if got := m.outcome(); got != want {
