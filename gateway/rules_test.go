@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestRules(t *testing.T) {
@@ -13,7 +15,7 @@ func TestRules(t *testing.T) {
 		{
 			permitted: "198.51.100.7 2001:db8::7 64:ff9b::198.51.100.7 2002:c633:6407::1",
 			denied: `0.0.0.0 :: 127.0.0.53 ::1 ::ffff:127.0.0.1 169.254.169.254 168.63.129.16 100.100.100.200 fd00:ec2::254
-				10.0.0.7 172.31.0.1 192.168.1.1 fe80::1%eth0 224.0.0.251 ff02::1 255.255.255.255
+				10.0.0.7 172.31.0.1 192.0.0.192 192.168.1.1 64:ff9b:1::7 fe80::1%eth0 224.0.0.251 ff02::1 255.255.255.255
 				198.51.100.1 198.51.100.255 2001:db8::1 64:ff9b::198.51.100.1 64:ff9b::169.254.169.254 2002:a00:7::1`,
 		},
 		{allow: "10.0.0.0/8 fd01::/64", permitted: "10.0.0.7 fd01::7", denied: "10.0.0.1 fd02::7 192.168.1.1"},
@@ -38,4 +40,25 @@ func TestRules(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A new address of the machine is denied within 100 ms. While the addresses are unknown, all destinations are.
+func TestRulesFollowTheMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var own []net.Addr
+		var failure error
+		r := rules{interfaceAddrs: func() ([]net.Addr, error) { return own, failure }}
+		want := func(to string, want error) {
+			t.Helper()
+			time.Sleep(100 * time.Millisecond)
+			if err := r.check(netip.MustParseAddr(to)); !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", to, err, want)
+			}
+		}
+		want("198.51.100.1", nil)
+		own = append(own, &net.IPNet{IP: net.IPv4(198, 51, 100, 1), Mask: net.CIDRMask(24, 32)})
+		want("198.51.100.1", ErrDenied)
+		failure = errors.New("no netlink")
+		want("198.51.100.7", failure)
+	})
 }
