@@ -322,7 +322,8 @@ func (c *Conn) timeOut(now int64) {
 }
 
 // Quotes reports whether seq, the sequence number that an ICMP error quotes, belongs to a segment
-// in flight. Any other ICMP error is stale or forged (RFC 5927, section 4.1).
+// in flight, or is SND.NXT, as on Linux. Any other ICMP error is stale or forged (RFC 5927,
+// section 4.1).
 func (c *Conn) Quotes(seq uint32) bool {
 	at := unwrap(seq, c.snd.una)
 	return c.state < TimeWait && at >= c.snd.una && at <= c.snd.nxt
