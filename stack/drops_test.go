@@ -64,6 +64,30 @@ func TestIncompleteFragmentsAreCounted(t *testing.T) {
 	}
 }
 
+// Fragments that never become a packet displace the oldest ones long before their timeout, so their memory is bounded.
+func TestOldestFragmentsMakeRoom(t *testing.T) {
+	for _, addrs := range [][3]string{{"10.0.0.1", "10.0.0.2", "10.0.0.3"}, {"fd00::1", "fd00::2", "fd00::3"}} {
+		to, from, flooder := netip.MustParseAddr(addrs[0]), netip.MustParseAddr(addrs[1]), netip.MustParseAddr(addrs[2])
+		w, g := newPeerWorld(t)
+		datagram := append([]byte{0, 9, 0, 9, 0, 32, 0, 0}, make([]byte, 24)...)
+		putSum(datagram, len(datagram), 6, 17, from, to)
+		piece := make([]byte, 1400)
+		for id, others := range []int{10, 3000} { // the latter are more than 4 MiB
+			before := w.h.Stats().UDP.UnknownPort
+			w.send(g.packet(from, to, 17, datagram[:16], 0, true, uint32(id)))
+			for n := range others {
+				w.send(g.packet(flooder, to, 17, piece, 8, true, uint32(100*id+n)))
+				w.settle()
+			}
+			w.send(g.packet(from, to, 17, datagram[16:], 16, false, uint32(id)))
+			w.settle()
+			if isComplete := w.h.Stats().UDP.UnknownPort > before; isComplete != (others == 10) {
+				t.Errorf("to %v, around %d other fragments: the datagram is complete: %t", to, others, isComplete)
+			}
+		}
+	}
+}
+
 // A TCP segment in a broadcast or multicast frame is dropped (RFC 1122, section 4.2.3.10).
 func TestBroadcastSYNIsDropped(t *testing.T) {
 	w, g := newPeerWorld(t)
@@ -85,6 +109,25 @@ func TestBroadcastSYNIsDropped(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A promiscuous device also delivers the frames for other MAC addresses. The host must not answer them.
+func TestFrameForAnotherMACIsDropped(t *testing.T) {
+	inBothFamilies(t, func(t *testing.T, c *testPeer) {
+		c.frames.to = hal.MAC{2, 9, 9, 9, 9, 9}
+		for _, flags := range []byte{ack | fin, syn} { // for the open connection, and for a new one
+			c.segments = nil
+			c.say(flags, "")
+			c.pass(time.Second)
+			if len(c.segments) > 0 {
+				t.Errorf("the host answers the flags %#x with %+v", flags, c.segments)
+			}
+			c.nextPort()
+		}
+		if n := c.drops("rx-other-host"); n != 2 {
+			t.Errorf("%d drops are counted, want 2", n)
+		}
+	})
 }
 
 // Connections for which the backlog has no room are counted.

@@ -450,3 +450,23 @@ func TestHandshakeKeepsOptions(t *testing.T) {
 		}
 	})
 }
+
+// Two hosts that differ only in their random numbers answer the same SYN with different sequence numbers (RFC 6528).
+func TestSequenceNumbersDependOnASecret(t *testing.T) {
+	numbers := map[uint32]bool{}
+	for seed := range uint64(2) {
+		c := newWorld(t, seed).newPeer(Config{TCP: TCPRingtail}, "IPv4")
+		c.listen()
+		for range 2 { // the first SYN fills the backlog, so the second gets a cookie
+			c.nextPort()
+			c.say(syn, "")
+			numbers[c.first] = true
+		}
+		if n := c.h.Stats().TCP.CookiesSent; n != 1 {
+			t.Errorf("%d cookies were sent, want 1", n)
+		}
+	}
+	if len(numbers) != 4 {
+		t.Errorf("four SYN-ACKs have the sequence numbers %v", numbers)
+	}
+}

@@ -1,6 +1,7 @@
 package stack
 
 import (
+	"net/netip"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
@@ -21,6 +22,20 @@ func TestClosingCoreLeavesResetsToTheGate(t *testing.T) {
 		stray := c.frames.packet(c.peerAddr.Addr(), c.hostAddr.Addr(), 6, c.segment(ack, nil), 0, false, 0)
 		if answers := c.answers(stray); len(answers) > 0 {
 			t.Errorf("%s: the host responds with %x", family, answers)
+		}
+	}
+}
+
+// The connections that the kernel carries for the host's listeners count towards both limits, as do those that it has dialed.
+func TestConnsOfTheKernelKeepTheLimits(t *testing.T) {
+	c := newWorld(t, 1).newPeer(Config{Limits: Limits{Conns: 4, ConnsPerPeer: 2}}, "IPv4")
+	c.answer()
+	for i, test := range []struct {
+		peer       string
+		isAdmitted bool
+	}{{"10.0.0.3", true}, {"10.0.0.3", true}, {"10.0.0.3", false}, {"10.0.0.4", true}, {"10.0.0.5", false}} {
+		if got := (hostView{c.h}).CountConn(netip.MustParseAddr(test.peer)); got != test.isAdmitted {
+			t.Errorf("connection %d, from %s: admitted: %t", i, test.peer, got)
 		}
 	}
 }

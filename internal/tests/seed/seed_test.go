@@ -273,7 +273,7 @@ func TestSeedLeavesOtherHostsUnpredictable(t *testing.T) {
 			ports, numbers := map[uint16]bool{}, map[uint32]bool{}
 			for range 4 {
 				test.in(t, func(t *testing.T) {
-					syn := firstSYN(t, test.driver+":unpredictable")
+					syn := firstSYN(t, test.driver+":unpredictable", 1)
 					ports[syn.SourcePort()] = true
 					numbers[syn.SequenceNumber()] = true
 				})
@@ -285,6 +285,16 @@ func TestSeedLeavesOtherHostsUnpredictable(t *testing.T) {
 	}
 }
 
+func TestSeedDecidesPortsAndSequenceNumbers(t *testing.T) {
+	var syns [2]header.TCP
+	for i := range syns {
+		synctest.Test(t, func(t *testing.T) { syns[i] = firstSYN(t, "loopback:seeded", uint64(1+i)) })
+	}
+	if syns[0].SourcePort() == syns[1].SourcePort() || syns[0].SequenceNumber() == syns[1].SequenceNumber() {
+		t.Errorf("two seeds have the SYNs %x and %x", syns[0], syns[1])
+	}
+}
+
 func init() {
 	hal.Register(hal.Driver{
 		Name: "renamed", Summary: "loopback: under another name", Target: "name of the link",
@@ -293,11 +303,11 @@ func init() {
 }
 
 // firstSYN opens a host with a seed, and returns the SYN of its first dial.
-func firstSYN(t *testing.T, spec string) header.TCP {
+func firstSYN(t *testing.T, spec string, seed uint64) header.TCP {
 	file := filepath.Join(t.TempDir(), "capture")
 	peer := must1(ringtail.Open(ringtail.Config{HAL: spec, Addrs: prefixes("10.0.0.1/24")}))
 	defer peer.Close()
-	host := must1(ringtail.Open(ringtail.Config{HAL: spec, Addrs: prefixes("10.0.0.2/24"), TCP: testenv.TCP(), Seed: 1, Pcap: file}))
+	host := must1(ringtail.Open(ringtail.Config{HAL: spec, Addrs: prefixes("10.0.0.2/24"), TCP: testenv.TCP(), Seed: seed, Pcap: file}))
 	host.Net().Dial("tcp", "10.0.0.1:80") // the peer refuses it
 	must(host.Close())
 	capture := pcapng.NewReader(bytes.NewReader(must1(os.ReadFile(file))))

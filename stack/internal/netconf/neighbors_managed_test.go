@@ -89,6 +89,22 @@ func (c *manyNeighbors) request(a netip.Addr) {
 	c.w.send(stacktest.Ether(c.w.mac(), mac, 0x86dd, stacktest.ICMP6(a, stacktest.Host6, append(body, mac[:]...))))
 }
 
+// Peers cannot grow the table beyond Limits.Neighbors and the 512 entries of gVisor.
+func TestNeighborsAreLimited(t *testing.T) {
+	const limit = 10
+	w := newWorld(t, 1)
+	c := w.addNeighbors(false, 600)
+	h := w.open(stack.Config{Limits: stack.Limits{Neighbors: limit}}, stack.Interface{Addrs: []netip.Prefix{netip.PrefixFrom(stacktest.Host4, 16)}})
+	w.until("the host is ready", time.Minute, w.isReady)
+	for a := range c.macs {
+		c.request(a)
+		w.settle()
+	}
+	if n := len(h.Stats().Interfaces[0].Neighbors); n != 512+limit {
+		t.Errorf("the table has %d entries, want %d", n, 512+limit)
+	}
+}
+
 // TestManyNeighbors: the host has 1,200 neighbours in its table. It sends to all of them at
 // once, without a request for a link address.
 func TestManyNeighbors(t *testing.T) {

@@ -238,3 +238,18 @@ func TestCookieWithSmallMSS(t *testing.T) {
 		t.Errorf("the verdict is %d and the MSS is %d, want Opened and 536", verdict, mss)
 	}
 }
+
+// A program may ask for any backlog, but a SYN flood must not fill that one with handshakes.
+func TestHalfOpenConnectionsAreBounded(t *testing.T) {
+	l := newCookieListener()
+	l.Backlog = 1 << 20
+	kept := 0
+	for range 5000 {
+		if l.Receive(new(HalfOpen), &ID{}, &Segment{Flags: SYN}, usualOffer, 0) == Pending {
+			kept++
+		}
+	}
+	if kept != 4096 {
+		t.Errorf("the listener keeps %d handshakes, want 4096", kept)
+	}
+}
