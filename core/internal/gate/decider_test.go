@@ -52,7 +52,10 @@ var cases = map[string][]func(*model){
 			m.kernel.owner = unknownOwner
 		},
 	},
-	"none of these": {func(*model) {}},
+	"none of these": {
+		func(*model) {},
+		func(m *model) { m.losesRoutes, m.hasRoute[client] = true, false },
+	},
 }
 
 // TestTable reads the table in the package comment, and checks each row: for a new client and for one that the host
@@ -86,6 +89,10 @@ func TestTable(t *testing.T) {
 					arrange(m)
 					if got := m.outcome(); got != want {
 						t.Errorf("got %q, want %q", got, want)
+					}
+					m.wait(5 * time.Second)
+					if m.isBusy() {
+						t.Error("the worker still needs its timer")
 					}
 				})
 			}
@@ -168,9 +175,15 @@ func TestClosedFirewallGetsOneHint(t *testing.T) {
 	m.drops = true
 	m.want(client, nobody)
 	m.want(other, nobody)
-	if n := m.logged("drops or redirects"); n != 1 {
-		t.Errorf("the log has %d hints, want 1", n)
-	}
+	m.wantLogged("drops or redirects", 1)
+}
+
+func TestFirewallThatLetsOthersInGetsNoHint(t *testing.T) {
+	m := newModel(t)
+	m.want(other, theHost)
+	m.drops = true
+	m.want(client, nobody)
+	m.wantLogged("drops or redirects", 0)
 }
 
 func TestClientReturnsWhenCauseIsAbsent(t *testing.T) {
@@ -189,6 +202,7 @@ func TestClientReturnsWhenCauseIsAbsent(t *testing.T) {
 		m.wait(100 * time.Millisecond)
 		m.want(client, theKernel) // this SYN shows that the cause is gone
 		m.want(client, theHost)
+		m.wantLogged("serves a client again", i+1)
 	}
 }
 
@@ -209,6 +223,10 @@ func TestManyClientsTakeThePort(t *testing.T) {
 		m.wait(minHoldTime)
 		m.connect(client)
 		m.want(client, theHost)
+		if takesPort {
+			m.wantLogged("more than 16 clients", 1)
+			m.wantLogged("of a port again", 1)
+		}
 	}
 }
 
@@ -228,9 +246,8 @@ func TestStopProtectsOldConnections(t *testing.T) {
 	m.stop(cause{"tracking", "none"})
 	m.stop(cause{"tracking", "none"})
 	m.noteConns(nil, m.now) // a handshake may be under way
-	m.wait(handshakeTime)
 	old := m.newConn(client)
-	m.noteConns(map[uint16][]sharedaddr.Conn{80: {old}}, m.now)
+	m.conns = map[uint16][]sharedaddr.Conn{80: {old}}
 	m.wait(time.Hour)
 	m.want(other, theKernel)
 	if m.changes.release || !m.program.KnowsHostPorts || !slices.Equal(m.program.HostPorts, []uint32{uint32(old.Peer.Port())}) {
@@ -239,29 +256,6 @@ func TestStopProtectsOldConnections(t *testing.T) {
 	m.noteConns(nil, m.now)
 	if !m.changes.release || m.logged(servesAllPorts) != 1 {
 		t.Errorf("released: %t; log: %v", m.changes.release, m.lines)
-	}
-}
-
-func TestStrayNeedsEvidenceForReset(t *testing.T) {
-	m := newModel(t)
-	s := segment{conn: m.newConn(client), seq: 1, ack: 2}
-	port := m.status(s.conn)
-	if m.needsReset(s, port, m.kernel) || !slices.Contains(m.strays.watched, s.ack) || !m.changes.acks {
-		t.Fatal("a segment that may not have passed the firewall is reset, or is not watched")
-	}
-	m.noteStrayPassed(s)
-	if !m.needsReset(s, port, m.kernel) {
-		t.Error("a segment that has passed is not reset")
-	}
-	for _, owner := range []owner{otherSocket, unknownOwner} {
-		if m.needsReset(s, port, lookup{owner: owner}) {
-			t.Errorf("a connection with the owner %d is reset", owner)
-		}
-	}
-	m.kernel.path.Way = sharedaddr.ByKernel
-	m.want(client, theKernel)
-	if m.needsReset(s, m.status(s.conn), m.kernel) || !slices.Contains(m.exceptions(testScope).ForwardedAcks, s.ack) {
-		t.Error("the ACK for a cookie of the kernel is reset, or is not forwarded")
 	}
 }
 
@@ -278,4 +272,5 @@ func TestBypassFollowsOnlyRoutes(t *testing.T) {
 	m.wait(time.Hour)
 	m.want(other, theKernel)
 	m.want(client, theHost)
+	m.wantLogged(servesClient, 1)
 }

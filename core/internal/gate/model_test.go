@@ -21,12 +21,15 @@ type model struct {
 	rawIsLate    bool   // the host receives the device's copy before the raw socket has its own
 	clamp        uint16 // the MSS that a rule sets, or 0
 	kernel       lookup
+	losesRoutes  bool // a route is stale as soon as it has been looked up
 	hasBacklog   bool // the cores have not reached the end of the device's queues
 	isClosed     bool
+	isNewAddr    bool           // the port's program does not know the local address yet
 	isOthers     bool           // SYNs belong to another process on the port
 	isChanging   bool           // the port's program changes during the read of the raw socket
 	proxy        netip.AddrPort // a transparent listener
 	proxyErr     error
+	conns        map[uint16][]sharedaddr.Conn // of the host
 
 	program  sharedport.Exceptions // the last exceptions that were applied
 	hasRoute map[netip.Addr]bool   // the clients whose routes are known
@@ -43,7 +46,7 @@ func newModel(t *testing.T) *model {
 	return m
 }
 
-func clientNumber(n int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(n)}) }
+func clientNumber(n int) netip.Addr { return netip.AddrFrom4([4]byte{198, 18, byte(n >> 8), byte(n)}) }
 
 func (m *model) newConn(client netip.Addr) sharedaddr.Conn {
 	m.sent++
@@ -51,8 +54,8 @@ func (m *model) newConn(client netip.Addr) sharedaddr.Conn {
 }
 
 func (m *model) status(c sharedaddr.Conn) sharedport.Status {
-	s := sharedport.Status{Scope: testScope, IsClosed: m.isClosed, Accepts: !m.isClosed, IsOurs: !m.isOthers, HasAddr: true}
-	s.Sinks = !m.program.WholePort && !slices.Contains(m.program.Clients, c.Peer.Addr())
+	s := sharedport.Status{Scope: testScope, IsClosed: m.isClosed, Accepts: !m.isClosed, IsOurs: !m.isOthers, HasAddr: !m.isNewAddr}
+	s.Sinks = s.HasAddr && !m.program.WholePort && !slices.Contains(m.program.Clients, c.Peer.Addr())
 	if m.isChanging {
 		s.Since = m.now.Add(1)
 	}
@@ -61,10 +64,13 @@ func (m *model) status(c sharedaddr.Conn) sharedport.Status {
 
 // apply changes the program only if the decider has asked for that.
 func (m *model) apply() {
+	if !m.needsWorker {
+		return
+	}
 	if _, ok := m.changes.ports[testScope]; ok || m.changes.allPorts {
 		m.program = m.exceptions(testScope)
 	}
-	m.changes.ports, m.changes.allPorts = nil, false
+	m.changes.ports, m.changes.allPorts, m.needsWorker = nil, false, false
 }
 
 func (m *model) wait(d time.Duration) {
@@ -73,6 +79,9 @@ func (m *model) wait(d time.Duration) {
 		m.advance(m.now.Add(100 * time.Millisecond))
 		if m.isBusy() {
 			m.tick(false, m.hasBacklog)
+			if m.needsConns() {
+				m.noteConns(m.conns, m.now)
+			}
 		}
 		m.apply()
 	}
@@ -117,9 +126,14 @@ func (m *model) send(c sharedaddr.Conn) answer {
 	}
 	ready := m.syns.ready
 	m.syns.ready = nil
+	if len(ready)+len(m.syns.refused) > 0 && !m.needsWorker {
+		m.t.Fatal("a SYN waits for a worker that sleeps")
+	}
 	for _, h := range ready {
 		m.ask(h, port)
-		verdict = m.receive(s, port)
+		if verdict = m.receive(s, port); verdict == sharedaddr.Undecided {
+			m.t.Fatal("the worker has left a SYN undecided")
+		}
 	}
 	return m.answerOf(verdict, !m.drops && !port.IsClosed && !port.Sinks)
 }
@@ -139,7 +153,7 @@ func (m *model) ask(h heldSYN, port sharedport.Status) {
 	if m.proxyCheckIsOlder(proxyCheckTime) {
 		m.noteProxies(m.proxy, m.proxyErr)
 	}
-	m.hasRoute[h.conn.Peer.Addr()] = m.kernel.pathErr == nil
+	m.hasRoute[h.conn.Peer.Addr()] = m.kernel.pathErr == nil && !m.losesRoutes
 	m.decide(h, port, m.kernel)
 }
 
@@ -177,11 +191,28 @@ func (m *model) want(client netip.Addr, want answer) {
 	}
 }
 
-// logged returns the number of lines whose message or arguments contain a phrase.
+// handOver has the kernel serve some clients, because of their routes.
+func (m *model) handOver(clients ...netip.Addr) {
+	m.t.Helper()
+	m.kernel.path.Way = sharedaddr.ByKernel
+	for _, client := range clients {
+		m.want(client, theKernel)
+	}
+	m.kernel.path.Way = sharedaddr.ByHost
+}
+
+func (m *model) wantLogged(phrase string, want int) {
+	m.t.Helper()
+	if got := m.logged(phrase); got != want {
+		m.t.Errorf("the log has %q %d times, want %d: %v", phrase, got, want, m.lines)
+	}
+}
+
+// logged returns the number of lines whose message, remedy or arguments contain a phrase.
 func (m *model) logged(phrase string) (count int) {
 	for _, line := range m.lines {
 		hasPhrase := func(arg any) bool { text, _ := arg.(string); return strings.Contains(text, phrase) }
-		if hasPhrase(line.Message) || slices.ContainsFunc(line.Args, hasPhrase) {
+		if hasPhrase(line.Message) || hasPhrase(line.Remedy) || slices.ContainsFunc(line.Args, hasPhrase) {
 			count++
 		}
 	}
