@@ -1,0 +1,76 @@
+package gate
+
+import (
+	"net/netip"
+	"os"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+func TestRawSocketsReceiveOnlyWatchedSegments(t *testing.T) {
+	const open, closed, unwatched, watchedAck, ece = 80, 81, 82, 1000, 0x40
+	enterNamespace(t)
+	w, otherWire := newWire(t, "wire0", local4, local6), newWire(t, "other0")
+	check(t, os.WriteFile("/proc/sys/net/ipv4/conf/all/rp_filter", []byte("0"), 0))
+	check(t, os.WriteFile("/proc/sys/net/ipv4/conf/other0/rp_filter", []byte("0"), 0))
+	r, err := openRawSockets(w.index)
+	check(t, err)
+	defer r.close()
+	for _, fd := range r.descriptors() { // the filter must work alone
+		check(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, 0))
+	}
+	sender, err := openResetter(w.index)
+	check(t, err)
+	defer sender.close()
+	loopback := func(s segment) {
+		if addr := s.conn.Local.Addr(); addr.Is4() {
+			check(t, unix.Sendto(sender.raw4, fromPeer(s), 0, &unix.SockaddrInet4{Addr: addr.As4()}))
+		} else {
+			check(t, unix.Sendto(sender.raw6, fromPeer(s), 0, &unix.SockaddrInet6{Addr: addr.As16()}))
+		}
+	}
+	rows := []struct {
+		send                func(segment)
+		port                uint16
+		flags               uint8
+		ack                 uint32
+		isReceived, isLocal bool
+	}{
+		{send: w.send, port: open, flags: flagSYN, isReceived: true},
+		{send: w.send, port: open, flags: flagSYN | ece, isReceived: true},
+		{send: w.send, port: unwatched, flags: flagSYN},
+		{send: w.send, port: open, flags: flagSYN | flagACK},
+		{send: w.send, port: open, flags: flagACK, ack: watchedAck, isReceived: true},
+		{send: w.send, port: open, flags: flagACK, ack: watchedAck + 1},
+		{send: w.send, port: unwatched, flags: flagACK, ack: watchedAck},
+		{send: otherWire.send, port: closed, flags: flagSYN},
+		{send: loopback, port: open, flags: flagSYN},
+		{send: loopback, port: closed, flags: flagACK, ack: watchedAck},
+		{send: loopback, port: closed, flags: flagSYN | ece, isReceived: true, isLocal: true},
+	}
+	watchPorts := func() { check(t, r.watchPorts([]uint32{open, closed}, []uint32{closed})) }
+	watchPorts()
+	check(t, r.watchAcks([]uint32{watchedAck}))
+	for local, peer := range map[netip.Addr]netip.Addr{local4: peer4, local6: peer6} {
+		var got, want []segment
+		for i, row := range rows {
+			s := segment{conn: connOf(local, row.port, peer, 1000), seq: uint32(i), ack: row.ack, flags: row.flags, isLocal: row.isLocal}
+			row.send(s)
+			if s.flags &= controlFlags; row.isReceived {
+				want = append(want, s)
+			}
+		}
+		testenv.WaitUntil(t, "the segments arrive", func() bool {
+			got, _ = r.read(local.Is6(), got)
+			return len(got) >= len(want)
+		})
+		if !slices.Equal(got, want) {
+			t.Errorf("got  %+v,\nwant %+v", got, want)
+		}
+		watchPorts() // neither call may undo the other
+	}
+}
