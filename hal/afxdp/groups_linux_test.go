@@ -123,3 +123,17 @@ func TestJoinsMatchSetLocal(t *testing.T) {
 		t.Errorf("the kernel has %d entries and %d memberships, want %d and %d", len(got), len(p.packetSocket.memberships), len(want.hosts), len(want.macs))
 	}
 }
+
+// Without /proc the device cannot know who else receives a group, so it leaves every group to the kernel too.
+func TestGroupsWithoutProc(t *testing.T) {
+	p := &program{filter: filter{kind: byAddress}, packetSocket: new(packetSocket)}
+	p.readOthers(mine, 0)
+	p.current = p.filter.tables(mine, p.members.others)
+	datagram := ether(group("239.1.2.3"), iphdr.EtherIPv4, ip4("239.1.2.3", iphdr.UDP, ports(9)...)...)
+	if got := p.current.classify(datagram); got != forBoth {
+		t.Errorf("verdict %d, want %d", got, forBoth)
+	}
+	if warning := p.warning(); !strings.Contains(warning, "239.1.2.3") || !strings.Contains(warning, "mount /proc") {
+		t.Errorf("the warning is %q, want the first group and the remedy", warning)
+	}
+}

@@ -14,7 +14,7 @@ import (
 )
 
 // fakeKernel is an rx and a tx queue over memory of our own, with the test in the place of the
-// kernel. The tx queue must not be flushed, because the doorbell needs a real socket.
+// kernel. Before the tx queue is flushed, it needs a socket for the doorbell.
 type fakeKernel struct {
 	rx          rxQueue
 	tx          txQueue
@@ -116,7 +116,7 @@ func TestRxRefusesBadDescriptors(t *testing.T) {
 			if got := k.rx.drops[c.why].Load(); got == 0 {
 				t.Errorf("no %s is counted", reasonNames[c.why])
 			}
-			if got := k.countChunks(); got != total-c.lost {
+			if got := k.countChunks() - k.rx.pool.onLoan; got != total-c.lost {
 				t.Errorf("%d of %d chunks are left, want %d less", got, total, c.lost)
 			}
 			k.deliver(desc{addr: k.buffer(t), size: 60})
@@ -176,7 +176,7 @@ func TestRxPullsHeadersUp(t *testing.T) {
 			t.Errorf("pieces of %v: %d bytes in %d frames, the first of %d", sizes, len(got), n, len(fs[0].Data))
 		}
 		k.rx.Release(fs[:n])
-		if k.countChunks() != total+len(sizes) {
+		if k.countChunks() != total+len(sizes) || k.rx.pool.onLoan > 0 {
 			t.Errorf("pieces of %v: chunks are lost", sizes)
 		}
 	}
@@ -229,6 +229,18 @@ func TestBrokenRings(t *testing.T) {
 	k.tx.completions.other.Store(1 << 20)
 	if n, err := k.tx.Alloc(fs, 60); n != 0 || !errors.Is(err, unix.EIO) {
 		t.Errorf("Alloc = %d, %v", n, err)
+	}
+
+	k = newFakeKernel(t, minFrames, 1500)
+	k.rx.fill.other.Store(1 << 20)
+	k.rx.fill.filled() // a producer reads the kernel's index only now and then
+	if _, err := k.rx.Rx(fs); !errors.Is(err, unix.EIO) {
+		t.Errorf("Rx with a broken fill ring: %v", err)
+	}
+	k.tx.ring.other.Store(1 << 20)
+	k.tx.ring.filled()
+	if _, err := k.tx.Tx(alloc(t, &k.tx, 60)); !errors.Is(err, unix.EIO) {
+		t.Errorf("Tx with a broken transmit ring: %v", err)
 	}
 }
 

@@ -43,3 +43,15 @@ func TestZeroCopyFillsTheRingThatTheNICReports(t *testing.T) {
 		t.Errorf("a queue has %d frames, want 2048", got)
 	}
 }
+
+// In zero-copy mode, a small chunk of Intel's older NICs would not hold a full packet.
+func TestChunkSuitsTheNIC(t *testing.T) {
+	for _, c := range []struct {
+		driver, copying string
+		want            int
+	}{{"ixgbe", "zero", maxChunk}, {"ixgbe", "", minChunk}, {"ice", "zero", minChunk}} {
+		if got := nic(c.driver, xdpZeroCopy).chunk(Config{Copy: c.copying}); got != c.want {
+			t.Errorf("%+v: a chunk has %d bytes", c, got)
+		}
+	}
+}

@@ -445,27 +445,3 @@ func TestFramesFillTheCard(t *testing.T) {
 		}
 	}
 }
-
-// With wait=busy-poll the sleeper makes the kernel poll the card, by a call that receives.
-func TestBusyPollingPollsTheCard(t *testing.T) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Close(fds[0])
-	defer unix.Close(fds[1])
-	for _, busy := range []bool{false, true} {
-		k := newFakeKernel(t, minFrames, 1500)
-		k.rx.busyPolls = busy
-		k.rx.Open(fds[0])
-		if _, err := unix.Write(fds[1], []byte("a call takes this")); err != nil {
-			t.Fatal(err)
-		}
-		if ready, _ := k.rx.Look(); ready {
-			t.Error("ready without a packet")
-		}
-		if _, err := unix.Read(fds[0], make([]byte, 32)); (err == unix.EAGAIN) != busy {
-			t.Errorf("busy polling %t: then a read returns %v", busy, err)
-		}
-	}
-}

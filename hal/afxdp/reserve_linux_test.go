@@ -33,8 +33,8 @@ func kernelSocket(t *testing.T, ns *netlab.Namespace, network, at string) (socke
 	return socket, err
 }
 
-// doUnprivileged calls f in a namespace, on a thread without CAP_NET_BIND_SERVICE.
-func doUnprivileged(ns *netlab.Namespace, f func() error) error {
+// doWithout calls f in a namespace, on a thread that lacks a capability.
+func doWithout(ns *netlab.Namespace, capability int, f func() error) error {
 	return ns.Do(func() error {
 		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 		var all [2]unix.CapUserData
@@ -42,7 +42,7 @@ func doUnprivileged(ns *netlab.Namespace, f func() error) error {
 			return err
 		}
 		fewer := all
-		fewer[0].Effective &^= 1 << unix.CAP_NET_BIND_SERVICE
+		fewer[0].Effective &^= 1 << capability
 		if err := unix.Capset(&header, &fewer[0]); err != nil {
 			return err
 		}
@@ -130,7 +130,7 @@ func TestPortFilterRefusesKernelsServer(t *testing.T) {
 			t.Errorf("%+v: %v", server, err)
 		}
 		hal.SetLocal(dev, hal.Local{})
-		err = doUnprivileged(c.near, func() error { return hal.SetLocal(dev, kernelsAddrs) })
+		err = doWithout(c.near, unix.CAP_NET_BIND_SERVICE, func() error { return hal.SetLocal(dev, kernelsAddrs) })
 		if !errors.Is(err, server.want) {
 			t.Errorf("%+v, without CAP_NET_BIND_SERVICE: %v", server, err)
 		}
@@ -146,7 +146,7 @@ func TestPortFilterRefusesKernelsServer(t *testing.T) {
 func TestInspectionWarnsOfPrivilegedPorts(t *testing.T) {
 	c := sharedCable(t)
 	c.near.Run("sysctl", "-w", "net.ipv4.ip_unprivileged_port_start=500")
-	err := doUnprivileged(c.near, func() error {
+	err := doWithout(c.near, unix.CAP_NET_BIND_SERVICE, func() error {
 		i, err := findInterface("veth0")
 		if err != nil {
 			return err

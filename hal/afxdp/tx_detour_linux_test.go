@@ -3,6 +3,9 @@ package afxdp
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
@@ -46,6 +49,52 @@ func TestStalledPeerIsReported(t *testing.T) {
 	}
 }
 
+// A queue keeps its ring while it lacks a capability for the detour, and warns of that. It also keeps its
+// ring while a frame of the ring is on loan. The attempts leave no socket behind.
+func TestDetourIsPostponed(t *testing.T) {
+	if testenv.RunInChild(t) { // it counts descriptors
+		return
+	}
+	c, _, packet := stalledCable(t)
+	before := descriptors(t)
+	dev := c.open(t, "?filter=all&frames=1024")
+	_, tx := firstQueue(t, dev)
+	q := tx.(*txQueue)
+	if err := unix.SetsockoptInt(q.descriptor.FD(), unix.SOL_SOCKET, unix.SO_SNDBUF, 16<<10); err != nil {
+		t.Fatal(err)
+	}
+	loan := alloc(t, q, len(packet))
+	for fill(t, q, packet) {
+	}
+	for start := time.Now(); time.Since(start) < 3*afpacket.StallTime; time.Sleep(maxPause) {
+		flush(t, q)
+	}
+	if q.detour.isActive {
+		t.Fatal("the detour has begun while a frame is on loan")
+	}
+	q.Release(loan)
+
+	for _, lack := range []struct {
+		capability int
+		warning    string
+	}{{unix.CAP_NET_RAW, "packet socket"}, {unix.CAP_NET_ADMIN, "CAP_NET_ADMIN"}} {
+		testenv.WaitUntil(t, "the warning names "+lack.warning, func() bool {
+			if err := doWithout(c.near, lack.capability, q.Flush); err != nil || q.detour.isActive {
+				t.Fatalf("Flush returns %v, and the detour has begun: %t", err, q.detour.isActive)
+			}
+			return strings.Contains(dev.Info().Warning, lack.warning)
+		})
+	}
+	testenv.WaitUntil(t, "the detour begins", func() bool {
+		flush(t, q)
+		return q.detour.isActive
+	})
+	dev.Close()
+	if after := descriptors(t); after > before {
+		t.Errorf("%d descriptors are open after Close, and %d before Open", after, before)
+	}
+}
+
 // A queue returns to its ring when a shaper holds none of its packets, and no frame is on loan.
 func TestDetourEnds(t *testing.T) {
 	t.Parallel()
@@ -62,24 +111,26 @@ func TestDetourEnds(t *testing.T) {
 		t.Fatal("the detour has ended while the shaper holds the ring's packets")
 	}
 
-	testenv.WaitUntil(t, "a detour with room is not pending", func() bool {
-		flush(t, q)
-		return !isPending(q)
-	})
 	loans := allocAll(t, q)
+	time.Sleep(maxPause)
 	flush(t, q)
 	if !isPending(q) {
-		t.Error("a detour without a free frame is not pending")
+		t.Error("a detour without a free frame is not pending, if Flush comes late")
 	}
+	q.Release(loans[1:])
+	testenv.WaitUntil(t, "a detour with room is not pending", func() bool {
+		send(t, q, broadcast(60))
+		return !isPending(q)
+	})
 	c.far.Run("tc", "qdisc", "delete", "dev", "line0", "root")
 	testenv.WaitUntil(t, "the kernel returns all chunks", func() bool {
 		flush(t, q)
 		return len(q.pool.free) == len(q.pool.holders)
 	})
 	if !q.detour.isActive {
-		t.Fatal("the detour has ended while its frames are on loan")
+		t.Fatal("the detour has ended while one of its frames is on loan")
 	}
-	q.Release(loans)
+	q.Release(loans[:1])
 	flush(t, q)
 	if q.detour.isActive {
 		t.Fatal("the queue has not returned to its ring")
