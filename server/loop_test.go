@@ -63,9 +63,14 @@ func TestNoResponseIsWrittenDuringAPush(t *testing.T) {
 
 func TestFailedAccept(t *testing.T) {
 	l, ln := newTestLoop(t), &listener{pending: 2}
+	var log strings.Builder
+	l.service.log.logger = slog.New(slog.NewTextHandler(&log, nil))
 	l.handleListener(ln, &api.Completion{Op: api.OpAccept, Err: syscall.EMFILE})
 	if l.isStopping || ln.pending != 2 || len(l.batch) != 1 || l.batch[0].Op != api.OpTimer {
 		t.Errorf("after EMFILE, %d operations are pending, and the batch is %+v", ln.pending, l.batch)
+	}
+	if !strings.Contains(log.String(), syscall.EMFILE.Error()) {
+		t.Errorf("after EMFILE, the log is %q", &log)
 	}
 	l.handleListener(ln, &api.Completion{Op: api.OpAccept, Err: syscall.ENETDOWN})
 	if l.err != syscall.ENETDOWN {

@@ -81,6 +81,17 @@ func TestVanishedClientsAreClosed(t *testing.T) {
 	})
 }
 
+// The reset arrives while no pop is pending, so the next pop has to report it.
+func TestResetDuringTheHandler(t *testing.T) {
+	onBothTCPs(t, func(t *testing.T, cfg ringtail.Config) {
+		r := start(t, &server.Server{}, cfg, 0)
+		c := r.dial("block 500\n")
+		time.Sleep(100 * time.Millisecond)
+		reset(c)
+		r.expectClose(syscall.ECONNRESET)
+	})
+}
+
 func TestResetBehindAPipelinedRequest(t *testing.T) {
 	test := func(t *testing.T, cfg ringtail.Config) {
 		r := start(t, &server.Server{}, cfg, 0)

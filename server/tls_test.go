@@ -53,6 +53,28 @@ func TestInputOfGoSurvivesThePopOfTheHandshake(t *testing.T) {
 	})
 }
 
+// The FIN arrives while the handshake still runs. It fails only a handshake that is incomplete.
+func TestHalfCloseDuringTheHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startSigning(t, 2, func(c *tls.Config) {
+			c.VerifyConnection = func(tls.ConnectionState) error { time.Sleep(time.Second); return nil }
+			c.ClientAuth = tls.RequestClientCert // moves the callback behind the client's second flight
+		})
+		raw := &corkedConn{Conn: r.dialTCP()}
+		c := tls.Client(raw, r.tls)
+		io.WriteString(c, "echo a\n")
+		raw.flush()
+		closeWrite(raw.Conn)
+		r.expect(c, "hello\na\n")
+
+		raw = &corkedConn{Conn: r.dialTCP()}
+		tls.Client(raw, r.tls).Handshake()
+		closeWrite(raw.Conn)
+		time.Sleep(time.Second)
+		r.expectLog(io.ErrUnexpectedEOF.Error(), 1)
+	})
+}
+
 // badRecord is application data that no key decrypts.
 var badRecord = "\x17\x03\x03\x00\x20" + strings.Repeat("x", 32)
 

@@ -144,6 +144,29 @@ func TestWakeGetsItsTurn(t *testing.T) {
 	})
 }
 
+// OnWake waits for a client that does not read, as Handler does.
+func TestWakeWaitsForTheLastResponse(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		var wakes atomic.Int32
+		s := &server.Server{OnWake: func(*server.Conn, bool) error { wakes.Add(1); return nil }}
+		s.Handler = func(c *server.Conn, in []byte) (int, error) {
+			c.Wake()
+			return lines(c, in)
+		}
+		r := start(t, s, ringtail.Config{ReadBuffer: 8 << 10, WriteBuffer: 8 << 10}, 0)
+		c := r.dialSlow("big 200000\n")
+		time.Sleep(time.Second)
+		if n := wakes.Load(); n != 0 {
+			t.Errorf("OnWake was called %d times behind an unsent response", n)
+		}
+		r.expect(c, tail)
+		synctest.Wait()
+		if n := wakes.Load(); n != 1 {
+			t.Errorf("OnWake was called %d times after the response", n)
+		}
+	})
+}
+
 func TestAbort(t *testing.T) {
 	forEachVersion(t, func(t *testing.T, version uint16) {
 		var room room
