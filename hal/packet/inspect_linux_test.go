@@ -72,6 +72,8 @@ func TestInspect(t *testing.T) {
 		{"true", "packet:veth0?ring", "GRO packets", "196608", "leave out ring=on"},
 		{"true", "packet:veth0?ring", "receive buffer", "ring", ""},
 		{"true", "packet:veth0?addr=kernel", "conntrack", "off", ""},
+		{"true", "packet:veth0?addr=kernel", "the kernel's addresses", "the host shares them", ""},
+		{"true", "packet:veth0", "the kernel's addresses", "the host needs a different address", ""},
 		{"ip link add br0 type bridge && ip link set veth0 master br0", "packet:veth0", "bridge or bond", "br0, a bridge", "packet:br0"},
 		{"ip link set veth0 down", "packet:veth0", "link", "down", "ip link set veth0 up"},
 	} {
@@ -89,6 +91,17 @@ func TestInspect(t *testing.T) {
 	}
 	if got := sysctlName("net/ipv4/conf/eth0.5/forwarding"); got != "net.ipv4.conf.eth0/5.forwarding" {
 		t.Error(got)
+	}
+}
+
+func TestInspectReportsTracking(t *testing.T) {
+	ours, _ := cable(t)
+	const rules = "table inet t { chain c { type filter hook input priority filter; ct state established accept; }; }"
+	ours.Run("nft", rules)
+	for keys, want := range map[string]string{"": "the kernel will serve all clients", "&ignore-conntrack": "ignored"} {
+		if f := facts(t, ours, "packet:veth0?addr=kernel"+keys)["conntrack"]; !strings.Contains(f.Value, want) || f.Problem != "" {
+			t.Errorf("%+v, want %q", f, want)
+		}
 	}
 }
 

@@ -19,7 +19,7 @@ func TestOpened(t *testing.T) {
 		netlab.Port{NS: ours, Name: "veth0", MAC: "02:00:00:00:00:07", MTU: 1400},
 		netlab.Port{NS: theirs, Name: "veth0", MTU: 1400},
 	)
-	for spec, mode := range map[string]string{"packet:veth0": "vnet", "packet:veth0?ring": "vnet, ring"} {
+	for spec, mode := range map[string]string{"packet:veth0": "vnet", "packet:veth0?mtu=1400": "vnet", "packet:veth0?ring": "vnet, ring"} {
 		i := netiftest.Open(t, ours, spec).Info()
 		if i.Driver != "packet" || i.Name != "veth0" || i.Mode != mode || i.MTU != 1400 || i.Queues != 1 || i.Link != hal.LinkUp ||
 			i.MAC != (hal.MAC{2, 0, 0, 0, 0, 7}) || !i.SharedMAC || i.GSOMax < 65535 ||

@@ -16,4 +16,9 @@ func TestConfigCheck(t *testing.T) {
 			t.Errorf("Open(%+v): %v, want hal.ErrSpec", c, err)
 		}
 	}
+	for _, c := range []Config{{Name: "eth0", MTU: minMTU}, {Name: "eth0", MTU: maxMTU, Queues: maxQueues}} {
+		if err := c.check(); err != nil {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package packet
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
 // openSocketPair returns queues on one end of a socket pair. The test is the kernel at the other
@@ -65,9 +67,12 @@ func TestReceivedDrops(t *testing.T) {
 			t.Errorf("reason %d: %d, want %d", why, got, len(packets))
 		}
 	}
+	for range rx.pool.Limit { // a dropped packet returns its buffer
+		receive([]byte{0}, 0)
+	}
 	receive(make([]byte, 1<<17), 1) // the buffers have grown
-	if got := sumStats([]*devqueue.Counters{&rx.Counters}, nil, 0).RxPackets; got != 4 {
-		t.Errorf("%d packets counted", got)
+	if s := sumStats([]*devqueue.Counters{&rx.Counters}, nil, 0); s.RxPackets != 4 || s.RxBytes != 3*readSize+1<<17-4*offload.VirtioLen {
+		t.Errorf("%d packets and %d bytes counted", s.RxPackets, s.RxBytes)
 	}
 }
 
@@ -167,10 +172,85 @@ func TestRingDrops(t *testing.T) {
 	}
 }
 
-// openSlotPair is openSocketPair for a queue with a ring of slots. fill hands the next slot over, with a packet that begins
-// with its virtio-net header.
-func openSlotPair(t *testing.T) (q *slotQueue, fill func(packet []byte, status uint32), kernel *os.File) {
-	fd, kernel := netiftest.SocketPair(t)
+// Frames on loan keep their bytes, however many packets follow. At the limit of loans, the packets wait.
+func TestLoansOfEveryQueue(t *testing.T) {
+	for name, c := range queueKinds {
+		t.Run(name, func(t *testing.T) {
+			dev, send := openOnTAP(t, c)
+			rx, _ := netiftest.Queues(t, dev)
+			if _, err := rx.Rx(nil); err != hal.ErrShortBurst {
+				t.Errorf("Rx without room: %v", err)
+			}
+			loans := dev.Info().Loans
+			fs := make([]hal.Frame, loans+1)
+			lent := 0
+			borrow := func() bool {
+				n, err := rx.Rx(fs[lent:])
+				if err != nil {
+					t.Fatal(err)
+				}
+				lent += n
+				return n > 0
+			}
+			for i := range loans + 1 {
+				p := plainPacket(dev.mac)
+				p[len(p)-1] = byte(i)
+				send(p)
+				borrow()
+			}
+			testenv.WaitUntil(t, "all loans are taken", func() bool { return !borrow() && lent >= loans })
+			if lent != loans {
+				t.Fatalf("%d frames are on loan, want %d", lent, loans)
+			}
+			if s := dev.Stats(); int(s.RxPackets) != loans || int(s.RxBytes) != 100*loans {
+				t.Errorf("%d packets and %d bytes are counted", s.RxPackets, s.RxBytes)
+			}
+			rx.Release(fs[:1])
+			netiftest.Panics(t, func() { rx.Release(fs[:1]) })
+			testenv.WaitUntil(t, "the last packet arrives, unless each loan has held a block of its own", func() bool {
+				return borrow() || c.Ring && dev.Stats().Drops["rx-queue-full"] > 0
+			})
+			for i := 1; i < lent; i++ {
+				if got := fs[i].Data[99]; got != byte(i) {
+					t.Fatalf("frame %d has packet %d", i, got)
+				}
+			}
+
+			dev.Close()
+			rx.Release(fs) // after Close, even a second release is harmless
+			if _, err := rx.Rx(fs); err != hal.ErrClosed {
+				t.Errorf("Rx after Close: %v", err)
+			}
+		})
+	}
+}
+
+// When the ring wraps around to a block with a frame on loan, its packets must not be received again.
+func TestRingWaitsForALentBlock(t *testing.T) {
+	fd, _ := netiftest.SocketPair(t)
+	defer unix.Close(fd)
+	q := newRingQueue(&interfaceState{ifname: "test0"}, make([]byte, ringBlocks*4096))
+	q.Open(fd)
+	fs := make([]hal.Frame, 4)
+	for i := range ringBlocks {
+		fillBlock(q.block(i), make([]byte, offload.VirtioLen+60))
+		q.block(i).status().Store(unix.TP_STATUS_USER)
+		if n, err := q.Rx(fs); n != 1 || err != nil {
+			t.Fatalf("block %d: Rx = %d, %v", i, n, err)
+		}
+		if i > 0 {
+			q.Release(fs[:1])
+		}
+	}
+	if q.block(0).status().Load() != unix.TP_STATUS_USER {
+		t.Error("the kernel may overwrite a frame on loan")
+	}
+}
+
+// openSlotPair returns a queue with a ring of slots, for which the test is the kernel. fill hands the next slot over, with
+// a packet that begins with its virtio-net header.
+func openSlotPair(t *testing.T) (q *slotQueue, fill func(packet []byte, status uint32)) {
+	fd, _ := netiftest.SocketPair(t)
 	ring := slotRing{slotLayout: slotLayout{bytes: slotBlock, width: 1}, mem: make([]byte, slotBlock), slots: slotBlock / slotSize}
 	q = newSlotQueue(&interfaceState{ifname: "test0"}, ring)
 	q.Open(fd)
@@ -178,19 +258,19 @@ func openSlotPair(t *testing.T) (q *slotQueue, fill func(packet []byte, status u
 	filled := 0
 	return q, func(packet []byte, status uint32) {
 		const start = 66 // of the virtio-net header
-		s := ring.at(filled % ring.slots)
+		s := ring.at(filled)
 		filled++
 		stored := copy(s[start:], packet)
 		*s.header() = unix.Tpacket2Hdr{
 			Status: unix.TP_STATUS_USER | status, Mac: start + offload.VirtioLen,
 			Len: uint32(len(packet) - offload.VirtioLen), Snaplen: uint32(stored - offload.VirtioLen),
 		}
-	}, kernel
+	}
 }
 
 // A slot without a valid packet is counted, and does not hold up the packet behind it.
 func TestSlotDrops(t *testing.T) {
-	q, fill, _ := openSlotPair(t)
+	q, fill := openSlotPair(t)
 	for _, p := range badPackets()[devqueue.RxBadHeader] {
 		fill(p, 0)
 	}
@@ -203,6 +283,22 @@ func TestSlotDrops(t *testing.T) {
 	}
 	if bad, runts := q.Dropped(devqueue.RxBadHeader), q.Dropped(devqueue.RxRunt); bad != 3 || runts != 1 {
 		t.Errorf("%d bad headers and %d runts are counted, want 3 and 1", bad, runts)
+	}
+}
+
+func TestSlotsAreReceivedBeforeAnError(t *testing.T) {
+	q, fill := openSlotPair(t)
+	fill(make([]byte, 100), 0)
+	for range 2 {
+		fill(make([]byte, 9000), unix.TP_STATUS_COPY)
+	}
+	q.gone.Store(true)
+	fs := make([]hal.Frame, 8)
+	if n, err := q.Rx(fs); n != 1 || err != nil {
+		t.Errorf("Rx = %d, %v, want the first packet", n, err)
+	}
+	if _, err := q.Rx(fs); !errors.Is(err, unix.ENODEV) {
+		t.Errorf("the next Rx returns %v, want ENODEV", err)
 	}
 }
 

@@ -98,6 +98,7 @@ func TestCapabilities(t *testing.T) {
 		{"packet:veth0", nil, "setcap cap_net_raw+ep"},
 		{"packet:veth0?ring", nil, "CAP_NET_RAW"},
 		{"probe", nil, "CAP_NET_RAW"},
+		{"describe packet:veth0", nil, "capabilities without CAP_NET_RAW"},
 		{"packet:veth0?netns=" + ours.Name(), []uintptr{unix.CAP_NET_RAW}, "CAP_SYS_ADMIN"},
 		{"packet:veth0", []uintptr{unix.CAP_NET_RAW}, "opened veth0 vnet 1"},
 		{"packet:veth0?ring&queues=2", []uintptr{unix.CAP_NET_RAW}, "opened veth0 vnet, ring 2"},

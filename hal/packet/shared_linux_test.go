@@ -54,6 +54,9 @@ func TestSharedAddrRefusals(t *testing.T) {
 	if !errors.Is(err, hal.ErrSpec) {
 		t.Errorf("ignore-conntrack without addr=kernel: %v, want ErrSpec", err)
 	}
+	if !netiftest.Open(t, ours, "packet:veth0?addr=kernel&ignore-conntrack").(sharedaddr.Tap).IgnoresTracking() {
+		t.Error("ignore-conntrack has no effect")
+	}
 	ours.Run("ip", "link", "add", "br0", "up", "type", "bridge")
 	_, err = hal.Open(netiftest.SpecIn(ours, "packet:br0?addr=kernel&ignore-conntrack"))
 	if !errors.Is(err, unix.EINVAL) {

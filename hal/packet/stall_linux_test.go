@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -67,11 +68,50 @@ func ufoPacket(to hal.MAC) []byte {
 func TestStalledRingIsReplaced(t *testing.T) {
 	t.Parallel()
 	dev, send := openOnTAP(t, Config{})
+	dev.stallCheck.Stop()
+	dev.checkRings() // finds nothing, and schedules the next check
 	send(ufoPacket(dev.mac))
 	testenv.WaitUntil(t, "the warning reports a new ring", func() bool { return strings.Contains(dev.Info().Warning, "was replaced") })
 	send(plainPacket(dev.mac))
+	dev.checkRings() // must keep the new ring
 	if got := receive(t, dev, 1); len(got[0]) != 1+100 {
 		t.Errorf("received %d bytes", len(got[0]))
+	}
+}
+
+// Without a ring, only the packet is lost that would stall the ring.
+func TestRingOffDropsOnlyTheUFOPacket(t *testing.T) {
+	dev, send := openOnTAP(t, Config{noRing: true})
+	send(ufoPacket(dev.mac))
+	send(plainPacket(dev.mac))
+	receive(t, dev, 1)
+	if drops := dev.Stats().Drops; drops["rx-bad-header"] != 1 {
+		t.Errorf("the device counts the drops %v", drops)
+	}
+}
+
+// If the kernel refuses a new ring, the receiver wakes up and gets an error with the remedy.
+func TestRingThatCannotBeReplaced(t *testing.T) {
+	dev, send := openOnTAP(t, Config{})
+	q := dev.queues[0].rx.(*slotQueue)
+	var isNotified atomic.Bool
+	q.Notify(func() { isNotified.Store(true) })
+	q.Lock()
+	q.ring.bytes++ // the kernel allocates that ring, but does not map it
+	q.Unlock()
+	send(ufoPacket(dev.mac))
+	dev.checkRings()
+	testenv.WaitUntil(t, "the receiver is notified", isNotified.Load)
+	ready, _ := q.Look()
+	if _, err := q.Rx(make([]hal.Frame, 1)); !ready || err == nil || !strings.Contains(err.Error(), "ring=off") {
+		t.Errorf("Look returns %t, and Rx returns %v", ready, err)
+	}
+	if err := dev.Close(); err != nil {
+		t.Error(err)
+	}
+	dev.checkRings() // the timer may have fired just before Close
+	if dev.stallCheck.Stop() {
+		t.Error("the checks go on after Close")
 	}
 }
 
@@ -85,6 +125,12 @@ func TestFullRingIsNotReplaced(t *testing.T) {
 	send(plainPacket(dev.mac))
 	receive(t, dev, 80)
 	dev.checkRings()
+	for range 100 { // this time the ring fills and empties between two checks
+		send(plainPacket(dev.mac))
+	}
+	receive(t, dev, 80)
+	dev.checkRings()
+	dev.checkRings() // of an idle ring
 	if warning := dev.Info().Warning; warning != "" {
 		t.Error(warning)
 	}

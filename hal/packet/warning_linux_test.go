@@ -32,6 +32,9 @@ func TestWarnsWhenKernelTakesAddress(t *testing.T) {
 	if !strings.Contains(fact.Warning, "10.78.0.8/30") || fact.Problem != "" {
 		t.Errorf("with a local route: %+v", fact)
 	}
+	if fact := facts(t, ours, "packet:veth0?addr=kernel")["the kernel's addresses"]; fact.Warning != "" {
+		t.Errorf("with a local route and shared addresses: %+v", fact)
+	}
 
 	dev := netiftest.Open(t, ours, "packet:veth0")
 	addrs := []netip.Addr{netip.MustParseAddr("10.78.0.9"), netip.MustParseAddr("fd78::9")}
@@ -48,6 +51,7 @@ func TestWarnsWhenKernelTakesAddress(t *testing.T) {
 		{"ip address add fd78::9/64 dev veth0 nodad", "fd78::9"},
 		{"ip address del fd78::9/64 dev veth0", ""},
 		{"ip address add 10.78.0.9/32 dev lo", "10.78.0.9"},
+		{"ip route add local 10.79.0.0/24 dev lo", "10.78.0.9"}, // of another interface
 	} {
 		ours.Run("sh", "-c", step.command)
 		waitForWarning(t, dev, step.want)
