@@ -40,3 +40,14 @@ func TestUnusedReopenedEntryIsForgotten(t *testing.T) {
 		t.Error("every handshake still takes the lock")
 	}
 }
+
+func TestReopenedEntriesAreBounded(t *testing.T) {
+	var r reopened
+	var key bridge.FlowKey
+	for port := range uint16(maxReopened + 1) {
+		r.add(key.WithLocalPort(port), 1)
+	}
+	if len(r.next) > maxReopened {
+		t.Errorf("%d entries are kept", len(r.next))
+	}
+}

@@ -64,3 +64,77 @@ func TestSYNWaitsForTheGate(t *testing.T) {
 		})
 	}
 }
+
+// The verdict on a held SYN may come after a copy of the SYN has opened the connection.
+func TestLateVerdictOpensNothing(t *testing.T) {
+	for name, meanwhile := range map[string]func(r *rig, client, server *socket){
+		"established": func(*rig, *socket, *socket) {},
+		"TIME-WAIT": func(r *rig, client, server *socket) {
+			server.Release()
+			r.run()
+			client.Release()
+		},
+		"closed host": func(r *rig, _, _ *socket) { r.server.set.Close(nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, g := newGatedRig(t)
+			client, syn := r.loseSYN()
+			g.verdict = sharedaddr.Undecided
+			r.replay(syn)
+			g.verdict = sharedaddr.Admitted
+			r.replay(syn)
+			r.run()
+			meanwhile(r, client, r.accept())
+			r.run()
+			g.decide(sharedaddr.Admitted)
+			if sent := r.responses(); sent != 0 {
+				t.Errorf("the server has sent %d segments", sent)
+			}
+		})
+	}
+}
+
+// A segment without a connection may belong to the kernel, so only the gate may refuse it.
+func TestGateGetsWhatTheHostWouldReset(t *testing.T) {
+	for name, listens := range map[string]bool{"listener": true, "closed port": false} {
+		t.Run(name, func(t *testing.T) {
+			r, g := newGatedRig(t)
+			client, server := r.connect()
+			server.Abandon()
+			if !listens {
+				r.listener.Release()
+				r.port.Close()
+			}
+			client.write([]byte("request"))
+			r.run()
+			if err := client.ConnectError(); err != nil || g.strays != 1 {
+				t.Errorf("the client has the error %v, and the gate has got %d segments", err, g.strays)
+			}
+			client.Reset(nil)
+			g.verdict = sharedaddr.Undecided
+			r.dial(r.client.set.NewEndpoint())
+			if g.strays != 1 || len(g.retries) != 1 {
+				t.Errorf("after a reset and a SYN the gate has got %d segments and holds %d, want 1 and 1", g.strays, len(g.retries))
+			}
+		})
+	}
+}
+
+func TestCookiesPassTheGate(t *testing.T) {
+	r, _ := newGatedRig(t)
+	r.listener.listener.Backlog = 0
+	r.connect()
+	if opens := r.server.set.Stats().Opens; opens.CookiesSent != 1 || opens.CookiesAccepted != 1 {
+		t.Errorf("the server counts %+v", opens)
+	}
+}
+
+func TestAppendConnsListsFlowsAndHandshakes(t *testing.T) {
+	r, _ := newGatedRig(t)
+	r.forgeSYN(0, 0)
+	for port, want := range map[uint16]int{0: 2, serverAddr.Port: 2, serverAddr.Port + 1: 0} {
+		if got := r.server.set.AppendConns(nil, port); len(got) != want {
+			t.Errorf("port %d has the connections %v, want %d", port, got, want)
+		}
+	}
+}

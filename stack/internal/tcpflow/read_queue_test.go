@@ -168,3 +168,33 @@ func TestQueueDelay(t *testing.T) {
 	r.listener.stopListening()
 	check("after the listener has closed", 0)
 }
+
+// An endOfStream is a read that can report EOF without an op.
+type endOfStream struct{ *opReader }
+
+func (endOfStream) ReachedEOF() bool { return true }
+
+// A read that has received bytes keeps them until it completes, whatever follows those bytes.
+func TestFilledReadKeepsItsBytes(t *testing.T) {
+	r := newRig(t, plenty)
+	client, server := r.connect()
+	r.saturate(r.connect())
+	r.send(client, 1)
+	server.read() // so the next bytes are younger than the queue
+	read := newRead(10)
+	server.BeginRead(endOfStream{read})
+	r.send(client, 15)
+	if server.QueueRead(newRead(10)) {
+		t.Error("a second read has replaced the first")
+	}
+	server.read()
+	client.Release()
+	r.run()
+	if server.ReportEOF() {
+		t.Error("EOF has replaced the bytes")
+	}
+	r.server.set.CompleteReads(2)
+	if read.N != 10 {
+		t.Errorf("the read has %d bytes, want 10", read.N)
+	}
+}

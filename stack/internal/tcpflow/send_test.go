@@ -44,7 +44,7 @@ func TestFlowHasNoRoomWhileItWaitsForTheDevice(t *testing.T) {
 		t.Error("the flow has room although the device is full")
 	}
 	r.run()
-	if !client.HasRoom(1, false) {
-		t.Error("the flow has no room after the device has drained")
+	if !client.HasRoom(1, false) || r.client.set.HasDue(tcpconn.AckLater) {
+		t.Error("a flow still waits after the device has drained")
 	}
 }

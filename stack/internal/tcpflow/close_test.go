@@ -1,0 +1,160 @@
+package tcpflow
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/bridge"
+	"github.com/ringtail-net/ringtail/stack/internal/directory"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
+)
+
+// shutDown terminates a connection, and leaves first in TIME-WAIT.
+func (r *rig) shutDown(first, second *socket) {
+	for _, s := range []*socket{first, second} {
+		must(r.t, s.Shutdown(api.ShutWrite))
+		r.run()
+	}
+}
+
+// neighbors counts the next hops that are in use.
+type neighbors int
+
+func (n *neighbors) AddNeighbor(netip.Addr)    { *n++ }
+func (n *neighbors) RemoveNeighbor(netip.Addr) { *n-- }
+
+func TestNoEndLeavesAnythingBehind(t *testing.T) {
+	for name, end := range map[string]func(r *rig){
+		"TIME-WAIT": func(r *rig) {
+			client, server := r.connect()
+			client.Release()
+			r.run()
+			server.Release()
+		},
+		"reset of a flow with a cookie and a pending ACK": func(r *rig) {
+			r.listener.listener.Backlog = 0
+			client, server := r.connect()
+			client.write([]byte("request"))
+			r.turn(r.client, tcpconn.AckSoon)
+			r.turn(r.server, tcpconn.AckSoon)
+			server.Reset(nil)
+		},
+		"listener closes with a connection": func(r *rig) {
+			r.dial(r.client.set.NewEndpoint())
+			r.listener.Release()
+		},
+		"listener closes with a handshake": func(r *rig) {
+			_, syn := r.loseSYN()
+			r.replay(syn)
+			r.client.loseFrame()
+			r.listener.Release()
+		},
+		"reset after a change of the routes": func(r *rig) {
+			client, _ := r.connect()
+			r.client.set.routes.Invalidate(bridge.Routes)
+			client.Reset(nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, hops := newRig(t, plenty), new(neighbors)
+			client, _ := r.connect() // resolves the neighbours, and shows the addresses of the next connection
+			port := client.LocalAddress().Port
+			keys := map[*core]bridge.FlowKey{r.client: client.key, r.server: serverKey(port)}
+			client.Reset(nil)
+			r.run()
+			r.client.set.handshakes.ports = ephemeralPorts{first: port, last: port}
+			for c := range keys {
+				c.set.connSet = directory.NewConnSet(16, rand.New(rand.NewPCG(1, 2)).Uint64)
+				c.set.routes.Neighbors = hops
+			}
+			end(r)
+			r.run()
+			for c, key := range keys {
+				if c.set.connSet.MayHave(&key) != c.set.HasKey(&key) {
+					t.Errorf("the other cores of %v are wrong about whether it has the connection", key.Local())
+				}
+			}
+			r.pass(timers.TimeWait + time.Second)
+			for c, key := range keys {
+				c.set.routes.Clear()
+				if c.set.HasKey(&key) || c.set.connSet.MayHave(&key) || c.set.Len() != 0 || c.admitted != 0 {
+					t.Errorf("%v still has the connection, or counts it", key.Local())
+				}
+				if c.set.HasDue(tcpconn.AckLater) || c.memory.Total() != 0 {
+					t.Errorf("%v still has work, or %d bytes", key.Local(), c.memory.Total())
+				}
+			}
+			if *hops != 0 {
+				t.Errorf("%d next hops are still in use", *hops)
+			}
+		})
+	}
+}
+
+func TestTerminatedFlowIsNotConnected(t *testing.T) {
+	r := newRig(t, plenty)
+	client, server := r.connect()
+	r.shutDown(client, server)
+	if err := client.Shutdown(api.ShutWrite); err != syscall.ENOTCONN {
+		t.Errorf("Shutdown in TIME-WAIT returns %v", err)
+	}
+	if _, connected := server.PeerAddress(); connected {
+		t.Error("a closed flow is connected")
+	}
+}
+
+// A read may have taken the error before the connect asks for it.
+func TestConnectReportsAResetAfterARead(t *testing.T) {
+	r := newRig(t, plenty)
+	client, server := r.connect()
+	server.Reset(nil)
+	r.run()
+	client.read()
+	if err := client.ConnectError(); err != syscall.ECONNRESET {
+		t.Errorf("the connect returns %v", err)
+	}
+}
+
+func TestReclaimResetsOnlyAnAbandonedConnection(t *testing.T) {
+	r := newRig(t, plenty)
+	must(t, r.listener.SetOption(api.ReadBuffer(4096)))
+	client, _ := r.connect()
+	client.write(make([]byte, 30_000))
+	r.pass(abandonedAfter - 1)
+	client.Reclaim()
+	if client.State() != tcp.StateEstablished {
+		t.Fatalf("before its time the flow is in state %v", client.State())
+	}
+	r.pass(1)
+	client.Reclaim()
+	if err := client.ConnectError(); err != syscall.ECONNABORTED {
+		t.Errorf("the abandoned flow has the error %v", err)
+	}
+}
+
+// A program may close its socket long after TIME-WAIT has begun, and thus behind younger connections.
+func TestLateCloseDoesNotProlongTimeWait(t *testing.T) {
+	r := newRig(t, plenty)
+	older, server := r.connect()
+	r.shutDown(older, server)
+	r.pass(timers.TimeWait / 2)
+	younger, server := r.connect()
+	r.shutDown(younger, server)
+	for _, s := range []*socket{younger, older} {
+		s.Release()
+		r.run()
+	}
+	for left := 1; left >= 0; left-- {
+		r.pass(timers.TimeWait/2 + time.Millisecond)
+		counted, _ := r.clock.TimeWaits()
+		if n := r.client.set.Len(); n != left || counted != left {
+			t.Errorf("%d connections are left and %d count as TIME-WAIT, want %d", n, counted, left)
+		}
+	}
+}
