@@ -8,12 +8,14 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -84,10 +86,16 @@ func TestLookupTakesNoLonger(t *testing.T) {
 		time.AfterFunc(time.Second, cancel)
 		_, err = l.client.DialContext(ending, "tcp", "www.test:80")
 		f.fails("a cancel", err, context.Canceled, false)
+		if !errors.As(err, &dns) || dns.Err != "operation was canceled" || dns.Server != noServer.String() {
+			t.Errorf("a cancel: %#v", dns)
+		}
 		l.took("the cancel", time.Second)
 		l.client.SetNames(api.Names{Servers: []netip.AddrPort{firstServer}})
-		_, err = l.client.DialContext(ending, "tcp", "www.test:80")
+		_, err = l.client.DialContext(ending, "tcp", "WWW.test.:80")
 		f.fails("a context that has ended", err, context.Canceled, false)
+		if !errors.As(err, &dns) || dns.Name != "WWW.test." {
+			t.Errorf("a context that has ended: %#v", dns)
+		}
 		l.queried("a context that has ended")
 		l.took("a context that has ended", 0)
 	})
@@ -130,8 +138,9 @@ func TestExitEndsLookup(t *testing.T) {
 
 func TestListenByName(t *testing.T) {
 	z := zone{"me.test.": {"AAAA fd00::2", "A 10.0.0.2"}, "me6.test.": {"AAAA fd00::2"}}
-	onLAN(t, lanConfig{zone: z}, func(l *lan) {
-		for name, want := range map[string]string{"me.test": "10.0.0.2:80", "me6.test": "[fd00::2]:80", "localhost": "127.0.0.1:80"} {
+	k := api.Names{Hosts: map[string][]netip.Addr{"me": addrs("fd00::2", "10.0.0.2")}}
+	onLAN(t, lanConfig{zone: z, client: api.Config{Names: k}}, func(l *lan) {
+		for name, want := range map[string]string{"me": "10.0.0.2:80", "me.test": "10.0.0.2:80", "me6.test": "[fd00::2]:80", "localhost": "127.0.0.1:80"} {
 			ln := must1(l.client.Listen("tcp", name+":http"))
 			if got := ln.Addr().String(); got != want {
 				t.Errorf("%s: listens on %v, want %v", name, got, want)
@@ -156,7 +165,8 @@ func TestListenByName(t *testing.T) {
 func TestNoServers(t *testing.T) {
 	l := api.New(&stub{}, api.Config{Strict: true})
 	defer l.Exit()
-	_, err := l.Net().Dial("tcp", "host.invalid:80")
+	d := api.Dialer{Net: l.Net(), Timeout: time.Hour} // no server shares this time
+	_, err := d.Dial("tcp", "host.invalid:80")
 	var dns *net.DNSError
 	if !errors.As(err, &dns) || !dns.IsNotFound || dns.Name != "host.invalid" {
 		t.Errorf("Dial: %v", err)
@@ -167,6 +177,36 @@ func TestNoServers(t *testing.T) {
 		t.Errorf("Dial: %v, want %s", err, want)
 	}
 	must1(l.Net().Dial("tcp", "localhost:80")).Close()
+}
+
+func TestNoRouteToServer(t *testing.T) {
+	c := lanConfig{only: "4"}
+	c.client.Names.Servers = []netip.AddrPort{netip.MustParseAddrPort("[fd00::53]:53")}
+	onLAN(t, c, func(l *lan) {
+		_, err := l.client.Dial("tcp", "www.test:80")
+		var dns *net.DNSError
+		if !errors.As(err, &dns) || !dns.IsTemporary || !strings.HasSuffix(dns.Err, "this host has no route to the DNS server") {
+			l.Errorf("got %#v", dns)
+		}
+	})
+}
+
+// Package autohost sends the queries for some servers through another transport.
+func TestRouteQueries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := hostsOnWire(t, []string{"10.0.0.53/24"}, []string{"10.0.0.2/24"}, []string{"10.0.0.3/24"})
+		server, client := api.New(h[0], api.Config{}), api.New(h[1], api.Config{Names: api.Names{Servers: []netip.AddrPort{firstServer}}})
+		t.Cleanup(func() { server.Exit(); client.Exit() })
+		senders := make(chan netip.Addr, 1)
+		serveNames(t, server.Net(), wwwZone, func(_, _ []byte, to net.Addr) { senders <- addrPort(to).Addr() })
+		for want, transport := range map[string]api.Transport{"10.0.0.2": nil, "10.0.0.3": h[2]} {
+			routed := friend.Of(client.Net()).RouteQueries(func(netip.AddrPort) api.Transport { return transport })
+			must1(addressOf(routed, "udp4", "www.test"))
+			if got := <-senders; got.String() != want {
+				t.Errorf("the query comes from %v, want %s", got, want)
+			}
+		}
+	})
 }
 
 // TestNamesAreCopied checks that Names are copied when they are set, and when they are returned.
@@ -193,7 +233,10 @@ func TestNamesAreCopied(t *testing.T) {
 		Timeout: time.Second, Attempts: 3,
 	}
 	must(set.Validate())
-	for _, wrong := range []api.Names{{Servers: []netip.AddrPort{{}}}, {Search: []string{"."}}, {Search: []string{"a..b"}}} {
+	for _, wrong := range []api.Names{
+		{Servers: []netip.AddrPort{{}}}, {Servers: []netip.AddrPort{netip.MustParseAddrPort("0.0.0.0:53")}},
+		{Search: []string{"."}}, {Search: []string{"a..b"}},
+	} {
 		if wrong.Validate() == nil {
 			t.Errorf("%+v is valid", wrong)
 		}

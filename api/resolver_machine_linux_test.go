@@ -7,14 +7,18 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/kernel"
 )
 
 // machineFiles are the files of a machine that configure names, with wrong contents.
@@ -95,9 +99,25 @@ func testInNamespace(t *testing.T, dir string) {
 	// Net.Resolver uses package net, which is documented to read these files. So this also checks
 	// that the test notices a read.
 	if got, err := client.Resolver().LookupHost(ctx, "www.test."); err != nil || got[0] != "192.0.2.66" {
-		t.Errorf("with the machine's files: %v, %v", got, err)
+		t.Fatalf("with the machine's files: %v, %v", got, err) // the next lookups would send queries
 	}
 	if !opened() {
 		t.Error("the watch does not work")
 	}
+
+	// A listener finds the address that a dial of package net would find, unless there are Names.
+	lib := api.New(listensByOps{must1(kernel.Open(netip.MustParseAddr("127.0.0.1")))}, api.Config{})
+	defer lib.Exit()
+	if got, err := friend.Of(lib.Net()).LookupIP(ctx, "tcp", "www.test"); !slices.Equal(got, addrs("192.0.2.66")) {
+		t.Errorf("on the kernel's sockets: %v, %v", got, err)
+	}
+	lib.Net().SetNames(api.Names{Search: []string{"test"}})
+	if got, err := friend.Of(lib.Net()).LookupIP(ctx, "tcp", "www.test"); err == nil {
+		t.Errorf("on the kernel's sockets, with Names: %v", got)
+	}
 }
+
+// listensByOps is a transport that listens as a core of package kernel does.
+type listensByOps struct{ *kernel.Host }
+
+func (listensByOps) DirectParts() direct.Parts { return direct.Parts{ListensByOps: true} }

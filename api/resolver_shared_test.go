@@ -5,11 +5,15 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"runtime"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 )
 
 // slowNames has a server whose responses are late, so that lookups overlap.
@@ -140,6 +144,38 @@ func TestSharedLookupKeepsEachTimeout(t *testing.T) {
 		l.took("the shorter timeout", 600*time.Millisecond)
 		l.dialsEnd(context.DeadlineExceeded, first)
 		l.dialsEnd(nil, longer)
+	})
+}
+
+// The lookup has an IPv6 address, and waits for IPv4 addresses. It returns what it has at its deadline, but not after a cancel.
+func TestLookupEndsWithOneFamily(t *testing.T) {
+	onLAN(t, lanConfig{zone: zone{"www.test.": {"AAAA fd00::9", "SILENT A"}}}, func(l *lan) {
+		for range 10 { // the lookup and its caller wake at the same time
+			ending, cancel := context.WithTimeout(ctx, time.Second/2)
+			defer cancel()
+			if got, err := friend.Of(l.client).LookupIP(ending, "tcp", "www.test"); !slices.Equal(got, addrs("fd00::9")) {
+				l.Fatalf("at the deadline: %v, %v", got, err)
+			}
+		}
+		ending, cancel := context.WithCancel(ctx)
+		dial := l.startDial(ending, 0, "udp", "www.test")
+		cancel()
+		l.dialsEnd(context.Canceled, dial)
+	})
+}
+
+// A program that dials many different names must not keep their lookups, which hold the values of a context.
+func TestFinishedLookupIsReleased(t *testing.T) {
+	onLAN(t, slowNames, func(l *lan) {
+		type key struct{}
+		value := new([64]byte)
+		held := weak.Make(value)
+		l.dialsEnd(nil, l.startDial(context.WithValue(ctx, key{}, value), 0, "udp4", "www.test"))
+		time.Sleep(time.Minute) // the runtime may keep a stopped timer until its time
+		runtime.GC()
+		if held.Value() != nil {
+			l.Error("the context of the dial is still in use")
+		}
 	})
 }
 

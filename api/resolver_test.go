@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/kernel"
 )
 
 // Package net's resolver keeps channels for the process, so the tests of its lookups run in real
@@ -114,6 +115,23 @@ func TestResolverWithoutServers(t *testing.T) {
 	}
 }
 
+// Only a Net on the kernel's sockets that has no Names uses the machine's resolver.
+func TestResolverOfTheMachine(t *testing.T) {
+	onKernel, onStub := api.New(must1(kernel.Open(netip.MustParseAddr("127.0.0.1"))), api.Config{}), api.New(&stub{}, api.Config{})
+	defer onKernel.Exit()
+	defer onStub.Exit()
+	if onKernel.Net().Resolver() != net.DefaultResolver {
+		t.Error("the kernel's sockets have a resolver of their own")
+	}
+	if onStub.Net().Resolver() == net.DefaultResolver {
+		t.Error("another transport has the machine's resolver")
+	}
+	onKernel.Net().SetNames(api.Names{Servers: []netip.AddrPort{firstServer}})
+	if onKernel.Net().Resolver() == net.DefaultResolver {
+		t.Error("the kernel's sockets ignore the Names")
+	}
+}
+
 // withSilentServer makes a resolver that waits an hour for the reply about silent.test.
 func withSilentServer(t *testing.T) (*net.Resolver, *nameServer) {
 	k := api.Names{Servers: []netip.AddrPort{firstServer}, Timeout: time.Hour}
@@ -175,7 +193,7 @@ func testResolverConnEnds(t *testing.T) {
 	}
 	wantEnd("a close", end.Add(time.Second))
 	must1(c.Write([]byte{0, 3, 1, 2, 3}))
-	if n, err := c.Read(buf); n != 0 || err == nil || err == io.EOF {
+	if n, err := c.Read(buf); n != 0 || err == nil || err.Error() != "not a DNS query" {
 		t.Errorf("what is no query: %d, %v", n, err)
 	}
 }
@@ -202,5 +220,8 @@ func TestResolverPieces(t *testing.T) {
 	}
 	if !slices.Equal(replies[0], replies[1]) || !slices.Equal(replies[0][:2], query[2:4]) || !slices.Equal(replies[0][len(replies[0])-4:], []byte{10, 0, 0, 4}) {
 		t.Errorf("replies %x", replies)
+	}
+	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
+		t.Errorf("a read after the last reply: %v", err)
 	}
 }
