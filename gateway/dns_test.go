@@ -2,13 +2,16 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	dns "golang.org/x/net/dns/dnsmessage"
@@ -95,7 +98,8 @@ func TestBadGuestCostsItselfOnly(t *testing.T) {
 	bad := api.Dialer{Net: g.Net(), LocalAddr: netip.MustParseAddrPort("10.0.2.16:0")}
 	stream, c := must(bad.Dial("tcp", "10.0.2.2:53")), must(bad.Dial("udp", "10.0.2.2:53"))
 	defer stream.Close()
-	stream.Write([]byte{0})
+	framed := withLength(query("slow.example.", dns.TypeA, 0))
+	stream.Write(framed[:1])
 	for i := range maxQueriesOfGuest + 10 {
 		c.Write(query("slow.example.", dns.TypeA, 0))
 		if i < maxQueriesOfGuest {
@@ -107,6 +111,103 @@ func TestBadGuestCostsItselfOnly(t *testing.T) {
 		t.Errorf("got %v, %v; %d lookups beyond the limit", got, err, len(slow))
 	}
 	log.expectOnce(t, "limit of pending queries")
+	guarded(t, stream).Write(framed[1:])
+	if _, err := stream.Read(make([]byte, 1)); err != io.EOF {
+		t.Errorf("after a query beyond the limit, the guest reads %v from its TCP connection", err)
+	}
+}
+
+// A guest may spoof addresses, so all guests together have a limit too. A query that has ended leaves nothing behind.
+func TestLimitOfAllQueries(t *testing.T) {
+	q := &newServer(&Gateway{}, nil).queries
+	spoofed := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}) }
+	for round := range 2 {
+		for i := range maxQueries + 1 {
+			if admitted := q.begin(spoofed(i)); admitted != (i < maxQueries) {
+				t.Fatalf("round %d: query %d is admitted: %v", round, i, admitted)
+			}
+		}
+		for i := range maxQueries {
+			q.end(spoofed(i))
+		}
+		if len(q.ofGuest) > 0 {
+			t.Fatalf("%d guests are remembered", len(q.ofGuest))
+		}
+	}
+}
+
+func TestGarbageGetsNoReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nameServer.Gateway).dial("udp", "10.0.2.2:53")
+		c.Write([]byte("garbage"))
+		if n, err := c.Read(make([]byte, 512)); err == nil {
+			t.Errorf("the reply has %d bytes", n)
+		}
+	})
+}
+
+func TestHalfClosedGuestGetsItsReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, Gateway{Lookup: func(context.Context, netip.Addr, string) ([]netip.Addr, error) {
+			time.Sleep(time.Second)
+			return nil, nil
+		}}).dial("tcp", "10.0.2.2:53")
+		c.Write(withLength(query("www.example.", dns.TypeA, 0)))
+		c.(*api.Conn).CloseWrite()
+		if _, err := readWithLength(c); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// guestPipe is a pipe that passes for the TCP connection of a guest.
+type guestPipe struct{ net.Conn }
+
+func (guestPipe) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 2, 15)} }
+
+// No guest keeps a connection to the name server for ever, and only a complete query is answered. Time is virtual.
+func TestEndOfDNSConnection(t *testing.T) {
+	const idle = 2 * testTimeout
+	valid := query("www.example.", dns.TypeA, 0)
+	padded := func(size int) []byte { return withLength(slices.Concat(valid, make([]byte, size-len(valid)))) }
+	for what, c := range map[string]struct {
+		sent      []byte
+		isDeaf    bool          // the guest does not read
+		stopAfter time.Duration // of the gateway; zero means an hour
+		replies   int
+		lasts     time.Duration
+	}{
+		"two queries":            {sent: slices.Repeat(withLength(valid), 2), replies: 2, lasts: idle},
+		"the longest query":      {sent: padded(maxQuery), replies: 1, lasts: idle},
+		"a longer query":         {sent: padded(maxQuery + 1)},
+		"a part of a query":      {sent: padded(100)[:99], lasts: idle},
+		"garbage":                {sent: withLength([]byte("garbage"))},
+		"a reply that is unread": {sent: withLength(valid), isDeaf: true, lasts: idle},
+		"the end of the gateway": {stopAfter: time.Second, lasts: time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), cmp.Or(c.stopAfter, time.Hour))
+			defer cancel()
+			guest, conn := net.Pipe()
+			var replies int
+			var running sync.WaitGroup
+			running.Go(func() { guest.Write(c.sent) })
+			running.Go(func() {
+				for !c.isDeaf {
+					if _, err := readWithLength(guest); err != nil {
+						return
+					}
+					replies++
+				}
+			})
+			begin := time.Now()
+			newServer(&nameServer.Gateway, nil).answerByTCP(ctx, guestPipe{conn})
+			running.Wait()
+			if lasted := time.Since(begin); replies != c.replies || lasted != c.lasts {
+				t.Errorf("%s: %d replies in %v, want %d in %v", what, replies, lasted, c.replies, c.lasts)
+			}
+		})
+	}
 }
 
 // Resolve's own results count, also after it has changed those of Forward. It gets every name in a form that is safe.
