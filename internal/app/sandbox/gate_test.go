@@ -68,11 +68,16 @@ func TestGatePassesOnlyAllowedRequests(t *testing.T) {
 		{"HTTP/2 without a request", start, ""},
 		{"padding, priority and continuation", start + encodeFrame(frameHeaders, flagPadded|flagPriority, "\x02prio!"+block[:3]+"..") +
 			encodeFrame(frameContinuation, flagEndHeaders, block[3:]), ""},
+		{"all headers in a continuation", start + encodeFrame(frameHeaders, 0, "") + encodeFrame(frameContinuation, flagEndHeaders, block), ""},
+		{"a table of 8 KiB", start + encodeFrame(frameHeaders, flagEndHeaders, "\x3f\xe1\x3f"+block), ""},
 		{"another authority", start, headers(":authority", "b.test")},
 		{"no authority", start, headers(":method", "GET")},
 		{"two hosts", start, headers("host", "b.test", ":authority", "a.test")},
 		{"data before headers", start, encodeFrame(0, 0, "data") + headers(":authority", "a.test")},
 		{"too much padding", start, encodeFrame(frameHeaders, flagEndHeaders|flagPadded, "\xff"+block)},
+		{"no length of the padding", start, encodeFrame(frameHeaders, flagEndHeaders|flagPadded, "")},
+		{"data in place of a continuation", start, encodeFrame(frameHeaders, 0, "") + encodeFrame(0, flagEndHeaders, block)},
+		{"a frame without its payload", start, headers(":authority", "a.test")[:9]},
 	} {
 		for _, size := range []int{1, 1 << 20} {
 			got, err := throughGate(readHTTPName, c.passes+c.denied, size)
@@ -99,7 +104,8 @@ func TestSilentConnectionWorks(t *testing.T) {
 			}
 			defer conn.Close()
 			go func() {
-				io.WriteString(server, "banner")
+				io.WriteString(server, "ban")
+				io.WriteString(server, "ner") // the server reads nothing until the client has received a part
 				io.CopyN(server, server, int64(len(request)))
 				server.Close()
 			}()
@@ -137,6 +143,64 @@ func TestGateBeforeTheFirstRequest(t *testing.T) {
 				t.Errorf("after %q the client receives %q, %v", send, got, err)
 			}
 		})
+	}
+}
+
+// A denial takes effect at once, in both directions. The guest does not receive what the server has sent before.
+func TestDenialEndsReadsAndWrites(t *testing.T) {
+	for why, request := range map[string]string{
+		"another host":      get("b.test"),
+		"a frame of 16 MiB": http2Preface + "\xff\xff\xff\x01\x04\x00\x00\x00\x01",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ours, server := net.Pipe()
+			g := newGate(ours, readHTTPName, func(string) bool { return false })
+			defer g.Close()
+			go io.Copy(io.Discard, server)
+			if !strings.HasPrefix(request, http2Preface) { // the server may answer a preface
+				go io.WriteString(server, "banner")
+			}
+			time.AfterFunc(time.Second, func() { io.WriteString(g, request) })
+			if got, err := io.ReadAll(g); len(got) > 0 || !errors.Is(err, gateway.ErrDenied) {
+				t.Errorf("%s: the guest receives %q, %v", why, got, err)
+			}
+			if n, err := io.WriteString(g, "more"); n > 0 || !errors.Is(err, gateway.ErrDenied) {
+				t.Errorf("%s: the guest sends %d more bytes, %v", why, n, err)
+			}
+		})
+	}
+}
+
+func TestServerThatClosesIsNoDenial(t *testing.T) {
+	ours, server := net.Pipe()
+	server.Close()
+	g := newGate(ours, readHTTPName, func(string) bool { return true })
+	io.WriteString(g, http2Preface)
+	if err := g.CloseWrite(); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("the flow ends with %v", err)
+	}
+}
+
+// halfCloser is a connection whose CloseWrite only sets a flag.
+type halfCloser struct {
+	net.Conn
+	isHalfClosed bool
+}
+
+func (c *halfCloser) CloseWrite() error {
+	c.isHalfClosed = true
+	return nil
+}
+
+func TestGatePassesOnHalfClose(t *testing.T) {
+	ours, server := net.Pipe()
+	go io.Copy(io.Discard, server)
+	conn := &halfCloser{Conn: ours}
+	g := newGate(conn, readHTTPName, func(string) bool { return true })
+	defer g.Close()
+	io.WriteString(g, get("a.test"))
+	if err := g.CloseWrite(); err != nil || !conn.isHalfClosed {
+		t.Errorf("the server's connection is half-closed: %v, with error %v", conn.isHalfClosed, err)
 	}
 }
 

@@ -32,6 +32,7 @@ func resolve(q *gateway.Query, _ context.Context, _ func(string) bool) ([]netip.
 		"a.test": "198.51.100.7", "shared.test": "198.51.100.7", "x.b.test": "::ffff:198.51.100.8", "ssh.test": "198.51.100.9",
 		"dead.b.test": "198.51.100.10", "rebind.b.test": "192.168.77.1", "six.test": "2001:db8::7",
 		"alias.b.test": gateway.LoopbackAddr, "alias6.b.test": aliases[localhost6].String(),
+		"git.test": "198.51.100.7", "loopback.b.test": "127.0.0.1",
 	}[q.Name]
 	if !ok {
 		return nil, errors.New("the resolver was asked")
@@ -141,7 +142,8 @@ func echoes(guest *ringtail.Host, network, address, text string) (bool, error) {
 func TestRules(t *testing.T) {
 	p := newEchoPolicy()
 	file := filepath.Join(t.TempDir(), "record")
-	guest := startWithGuest(t, p, "--record", file, "--allow", "A.test.", "--allow", "*.b.test", "--allow", "ssh.test:22", "--allow", "192.168.88.0/24", "--fake", "fake.test=.")
+	guest := startWithGuest(t, p, "--record", file, "--allow", "A.test.", "--allow", "*.b.test", "--allow", "ssh.test:22", "--allow", "git.test:22",
+		"--allow", "192.168.88.0/24", "--fake", "fake.test=.")
 
 	// The cases run in order: an address stays open once its name was resolved.
 	for _, c := range []struct{ why, network, to, send, denial string }{
@@ -166,10 +168,13 @@ func TestRules(t *testing.T) {
 		{"another authority", "tcp", "a.test:80", http2Preface + settingsFrame + headers(":authority", "shared.test"), `"shared.test" is not allowed`},
 		{"another TLS name", "tcp", "a.test:443", hello("shared.test"), `"shared.test" is not allowed`},
 		{"the name of another address", "tcp", "a.test:443", hello("x.b.test"), `"x.b.test" is not allowed`},
+		{"a second name of the address", "tcp", "git.test:22", "anything", ""},
+		{"a Host that is allowed on another port", "tcp", "a.test:80", get("git.test"), `"git.test" is not allowed`},
 		{"no TLS name", "tcp", "a.test:443", hello(""), `"" is not allowed`},
 		{"no TLS", "tcp", "a.test:443", get("a.test"), "no server name"},
 		{"no HTTP", "tcp", "a.test:80", "anything\r\n\r\n", "no server name"},
 		{"rebinding", "tcp", "rebind.b.test:80", get("rebind.b.test"), "private"},
+		{"the machine's loopback interface", "tcp", gateway.LoopbackAddr + ":80", get("a.test"), "private"},
 		{"TLS to a fake", "tcp", "fake.test:443", "anything", "only HTTP"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
@@ -179,7 +184,7 @@ func TestRules(t *testing.T) {
 			}
 			testenv.WaitUntil(t, "the denial is recorded", func() bool {
 				return c.denial == "" || slices.ContainsFunc(entries(t, file)[before:], func(e entry) bool {
-					return e.Denied && strings.Contains(e.Error, c.denial)
+					return e.Denied && strings.Contains(e.Error, c.denial) && e.Sent == 0
 				})
 			})
 		})
@@ -256,6 +261,75 @@ func TestAddressIsNoName(t *testing.T) {
 	}
 }
 
+// A rule for one port of localhost makes the gateway pass on all ports. A name that resolves to 127.0.0.1 opens none of them.
+func TestNameOpensNoLoopbackPort(t *testing.T) {
+	p := newEchoPolicy()
+	p.rules = parseRules(t, "localhost:8000 *.b.test:22")
+	if _, err := p.resolve(t.Context(), &gateway.Query{Name: "loopback.b.test"}); err != nil {
+		t.Fatal(err)
+	}
+	flow := &gateway.Flow{Network: "tcp", Target: netip.AddrPortFrom(localhost4, 22)}
+	if _, err := p.dial(t.Context(), flow); !errors.Is(err, gateway.ErrDenied) {
+		t.Errorf("the dial returns %v", err)
+	}
+}
+
+// At its end the sandbox waits for the open connections, from the start of their dial, and watches their sockets.
+func TestConnectionIsOpenUntilDone(t *testing.T) {
+	flow := &gateway.Flow{Network: "tcp", Target: netip.MustParseAddrPort("198.51.100.7:22")}
+	socket, _ := net.Pipe()
+	p := &policy{rules: parseRules(t, "198.51.100.7")}
+	p.connect = func(context.Context, string, string) (net.Conn, error) {
+		if _, isOpen := p.open.sockets.Load(flow); !isOpen {
+			t.Error("the connection is not open during its dial")
+		}
+		return socket, nil
+	}
+	p.dial(t.Context(), flow)
+	if got, _ := p.open.sockets.Load(flow); got != socket {
+		t.Errorf("the socket of the connection is %v", got)
+	}
+	p.done(flow, nil)
+	if _, isOpen := p.open.sockets.Load(flow); isOpen {
+		t.Error("the connection stays open")
+	}
+}
+
+func TestRecordHasTheBytesOfAFlow(t *testing.T) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "record"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	flow := &gateway.Flow{Network: "tcp"}
+	flow.ToTarget.Store(3)
+	flow.ToClient.Store(5)
+	p := &policy{record: record{file: file}}
+	p.done(flow, nil)
+	if got := entries(t, file.Name()); len(got) != 1 || got[0].Sent != 3 || got[0].Received != 5 {
+		t.Errorf("the record is %+v", got)
+	}
+}
+
+func TestFakeServesOnlyItsName(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "index.html"), []byte("faked"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	guest := startWithGuest(t, newEchoPolicy(), "--fake", "Fake.test.="+dir)
+	for host, want := range map[string]string{"fake.test:80": "faked", "a.test": "404 page not found\n"} {
+		conn, err := guest.Net().Dial("tcp", "fake.test:80")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		io.WriteString(conn, "GET / HTTP/1.0\r\nHost: "+host+"\r\n\r\n")
+		if got, err := io.ReadAll(conn); !strings.HasSuffix(string(got), want) {
+			t.Errorf("the response for %s is %q, %v", host, got, err)
+		}
+	}
+}
+
 func TestBadFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                                 "give either a command",
@@ -268,12 +342,16 @@ func TestBadFlags(t *testing.T) {
 		"--allow *a.test true":             "want a name",
 		"--allow 10.0.0.0/8:80 true":       "without a port",
 		"--allow localhost:0 true":         "want a name",
+		"--allow 192.0.2.7:0 true":         "want a name",
+		"--allow [fe80::1%lo]:80 true":     "want a name",
 		"--allow 127.0.0.2:80 true":        "only at 127.0.0.1 and ::1",
 		"--allow 0.0.0.0:80 true":          "only at 127.0.0.1 and ::1",
 		"-p 80 true":                       "want [ADDRESS:]PORT:GUEST_PORT",
 		"-p 80:65536 true":                 "want [ADDRESS:]PORT:GUEST_PORT",
 		"-p ::1:80:80 true":                "want [ADDRESS:]PORT:GUEST_PORT",
 		"--fake a.test true":               "want NAME=DIRECTORY",
+		"--fake *.test=. true":             "want NAME=DIRECTORY",
+		"--fake a.test:80=. true":          "want NAME=DIRECTORY",
 		"--fake a.test=. --fake A.test=. ": "once for each name",
 	} {
 		var out strings.Builder
