@@ -144,6 +144,9 @@ func TestCoreWakesIdleWorker(t *testing.T) {
 func TestLateRawCopyNeedsNoRound(t *testing.T) {
 	l := newLab(t).open(asTap)
 	l.listen()
+	l.wait(time.Second)
+	l.send(l.newSYN(local4, peer4)) // this SYN disarms the alarm
+	l.awaitAlarm()
 	s := l.newSYN(local4, peer4)
 	verdict := l.deliver(s)
 	l.wait(0)
@@ -232,6 +235,32 @@ func TestStrayIsResetAfterItHasPassed(t *testing.T) {
 			t.Errorf("%v: the reset is repeated", s.conn)
 		}
 	}
+}
+
+// The segment may belong to a connection of the other process.
+func TestResetWaitsForAllProcessesOnPort(t *testing.T) {
+	first := newLab(t)
+	first.sharesPort = true
+	second := &lab{wire: first.wire, device: first.device, sharesPort: true}
+	closeFirst, closeSecond := first.open(asTap).listen(), second.open(asTap).listen()
+	wantLastToReset := func(c sharedaddr.Conn, report func(*Gate)) {
+		t.Helper()
+		for _, l := range []*lab{first, second} {
+			report(l.gate)
+			l.wait(roundTime)
+			if r := l.response(c); (r.flags&flagRST != 0) != (l == second) {
+				t.Errorf("the last process has reported: %t; the response is %+v", l == second, r)
+			}
+		}
+	}
+	syn := first.newSYN(local4, peer4)
+	wantLastToReset(syn.conn, func(g *Gate) {
+		g.notePassed(segment{conn: syn.conn, ack: 2, flags: flagACK}, time.Now())
+		g.Stray(syn.conn, 1, 2)
+	})
+	closeFirst()
+	closeSecond()
+	wantLastToReset(syn.conn, func(g *Gate) { g.notePassed(syn, time.Now()) })
 }
 
 func TestBypass(t *testing.T) {
@@ -351,7 +380,7 @@ func TestWorkerHandsOver(t *testing.T) {
 	l.send(s)
 	testenv.WaitUntil(t, "the handover", func() bool {
 		port, _ := l.gate.Ports.Lookup(s.conn)
-		return !port.Sinks
+		return l.gate.Exceptions(port.Scope).WholePort
 	})
 }
 

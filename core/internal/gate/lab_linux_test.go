@@ -185,12 +185,13 @@ func (h *host) Conns(uint16) []sharedaddr.Conn {
 // A lab is a gate on a real kernel. The test plays the device and the host.
 type lab struct {
 	wire
-	ns     *netlab.Namespace
-	device device
-	host   host
-	log    bytes.Buffer
-	gate   *Gate
-	sent   uint16 // counts the connections
+	ns         *netlab.Namespace
+	device     device
+	host       host
+	log        bytes.Buffer
+	gate       *Gate
+	sharesPort bool
+	sent       uint16 // counts the connections
 
 	// The state of the worker, if the test does its work.
 	now    time.Time
@@ -267,10 +268,11 @@ func (l *lab) socket() (fd int, closeEarly func()) {
 func (l *lab) listen() (closePort func()) {
 	fd, closeSocket := l.socket()
 	port, err := l.gate.Ports.Add(sharedport.Listener{
-		Scope:  sharedport.Scope{Addr: netip.MustParseAddrPort("[::]:80"), DualStack: true},
-		FD:     fd,
-		Bind:   func() error { return unix.Bind(fd, &unix.SockaddrInet6{Port: 80}) },
-		Listen: func() error { return unix.Listen(fd, 16) },
+		Scope:     sharedport.Scope{Addr: netip.MustParseAddrPort("[::]:80"), DualStack: true},
+		FD:        fd,
+		ReusePort: l.sharesPort,
+		Bind:      func() error { return unix.Bind(fd, &unix.SockaddrInet6{Port: 80}) },
+		Listen:    func() error { return unix.Listen(fd, 16) },
 	})
 	check(l.t, err)
 	closePort = func() {
