@@ -99,6 +99,15 @@ func newWrappedStack(t *testing.T, from, to string) wrappedStack {
 	return wrappedStack{st, br, r, ep, &w}
 }
 
+func (o *wrappedStack) addAddress(t *testing.T, nic tcpip.NICID, prefix string) {
+	t.Helper()
+	p := netip.MustParsePrefix(prefix)
+	a := tcpip.AddressWithPrefix{Address: gv.Address(p.Addr()), PrefixLen: p.Bits()}
+	must(t, o.st.AddProtocolAddress(nic, tcpip.ProtocolAddress{Protocol: gv.Protocol(p.Addr()), AddressWithPrefix: a}, stack.AddressProperties{}))
+}
+
+func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
+
 // discardStack takes the place of a stack, and drops all packets.
 type discardStack struct{}
 

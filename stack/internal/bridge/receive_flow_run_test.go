@@ -145,3 +145,28 @@ func TestRunEndsWhereAnAckIsDue(t *testing.T) {
 		t.Errorf("a run has %d bytes", len(got))
 	}
 }
+
+func TestRunDoesNotContinueAfterAFIN(t *testing.T) {
+	r := newRunRig(t, false)
+	frames := r.burst("one", "two")
+	for _, f := range frames {
+		header.TCP(f.Data[r.l4:]).SetFlags(uint8(tcpconn.ACK | tcpconn.FIN))
+		r.fixChecksums(f.Data)
+	}
+	if got := r.receive(frames); got != "one" {
+		t.Errorf("the segment has %q", got)
+	}
+}
+
+// A sender whose only ACK for a whole flight is lost has to wait for a timer.
+func TestFlowsAcknowledgeDuringALongBurst(t *testing.T) {
+	r, runs := newRunRig(t, false), 0
+	r.bridge.tcp.processTCP = func() { runs++ }
+	piece := strings.Repeat("x", 128)
+	for _, f := range r.burst(slices.Repeat([]string{piece}, 3*ackBytes/len(piece))...) {
+		r.bridge.tcp.receive(&f, nil, nil)
+	}
+	if runs != 3 {
+		t.Errorf("TCP has run %d times, want 3", runs)
+	}
+}

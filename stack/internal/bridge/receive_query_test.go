@@ -3,11 +3,14 @@ package bridge
 import (
 	"bytes"
 	"encoding/binary"
+	"math"
 	"slices"
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"gvisor.dev/gvisor/pkg/buffer"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
 // Only a query with sources changes, and its checksum stays valid.
@@ -38,6 +41,31 @@ func TestRemoveSources(t *testing.T) {
 		}
 		if !bytes.Equal(message, want) {
 			t.Errorf("%s: %x, want %x", test.name, message, want)
+		}
+	}
+}
+
+// A query gets the option only if it has room, and a damaged header does not get a valid checksum.
+func TestAddRouterAlert(t *testing.T) {
+	for name, c := range map[string]struct {
+		length int  // of the IP packet
+		damage byte // is added to the TTL
+		growth int
+	}{
+		"the longest query with room": {math.MaxUint16 - 4, 0, 4},
+		"a longer query":              {math.MaxUint16 - 3, 0, 0},
+		"a damaged header":            {28, 1, 0},
+	} {
+		query := make([]byte, c.length-header.IPv4MinimumSize)
+		query[0] = byte(header.IGMPMembershipQuery)
+		frame := ipFrame(addr("10.0.0.2"), addr("224.0.0.1"), uint8(header.IGMPProtocolNumber), query)
+		h, _ := offload.Parse(frame)
+		frame[h.L3+8] += c.damage
+		v := buffer.NewViewWithData(frame)
+		addRouterAlert(&h, v)
+		ip := header.IPv4(v.AsSlice()[h.L3:])
+		if len(ip) != c.length+c.growth || ip.IsChecksumValid() != (c.damage == 0) || !bytes.Equal(ip.Payload(), query) {
+			t.Errorf("%s has %d bytes, and begins with %.28x", name, len(ip), []byte(ip))
 		}
 	}
 }

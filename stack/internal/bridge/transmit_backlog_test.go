@@ -256,6 +256,17 @@ func TestMarkIsPassedWithItsLastPacket(t *testing.T) {
 	}
 }
 
+func TestNoSocketWaitsForADiscardedPacket(t *testing.T) {
+	f := newIdleBridge(t)
+	f.queue.room, f.queue.refuses = 1, 1
+	f.WriteFrame(tcpFrame(1, push, 1, 10))
+	mark := f.Mark(true)
+	f.Discard()
+	if got := f.StageOf(mark); got != Sent {
+		t.Errorf("the stage is %d, want %d", got, Sent)
+	}
+}
+
 // Senders are held back until the backlog is empty. A backlog that is never empty needs no growing memory.
 func TestCongestionLastsUntilTheBacklogIsEmpty(t *testing.T) {
 	f, data := newIdleBridge(t), tcpFrame(1, push, 1, 1000)
