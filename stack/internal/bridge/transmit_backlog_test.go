@@ -207,6 +207,9 @@ func TestFailureOfTheDeviceIsReported(t *testing.T) {
 					t.Error("the owner is not asked to call Flush")
 				}
 				before := l.Drops()["tx-device-gone"]
+				if call == "Alloc" && before != 1 {
+					t.Errorf("the packet that got no frame is counted %d times", before)
+				}
 				*l.queue = narrowQueue{room: 10}
 				for _, s := range senders {
 					l.write(s)
@@ -216,8 +219,7 @@ func TestFailureOfTheDeviceIsReported(t *testing.T) {
 						t.Errorf("a flush returns %v, %v", waiting, err)
 					}
 				}
-				// The packet for which a flow fills a frame is not counted.
-				if n := int(l.Drops()["tx-device-gone"] - before); n != len(senders)-1 || len(l.queue.sent) > 0 {
+				if n := int(l.Drops()["tx-device-gone"] - before); n != len(senders) || len(l.queue.sent) > 0 {
 					t.Errorf("of %d later packets, %d are counted and %d sent", len(senders), n, len(l.queue.sent))
 				}
 				l.close()
