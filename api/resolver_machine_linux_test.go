@@ -44,7 +44,7 @@ func TestMachineIsNotRead(t *testing.T) {
 	}
 	cmd := exec.CommandContext(t.Context(), must1(os.Executable()), "-test.run=^"+t.Name()+"$", "-test.count=1")
 	cmd.Env = append(os.Environ(), variable+"="+dir)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET} // no query can leave
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -99,7 +99,7 @@ func testInNamespace(t *testing.T, dir string) {
 	// Net.Resolver uses package net, which is documented to read these files. So this also checks
 	// that the test notices a read.
 	if got, err := client.Resolver().LookupHost(ctx, "www.test."); err != nil || got[0] != "192.0.2.66" {
-		t.Fatalf("with the machine's files: %v, %v", got, err) // the next lookups would send queries
+		t.Fatalf("with the machine's files: %v, %v", got, err)
 	}
 	if !opened() {
 		t.Error("the watch does not work")
