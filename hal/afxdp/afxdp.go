@@ -151,6 +151,8 @@ type Config struct {
 	// together, from 256 to 262144 and a power of two. 0: 8192, or fewer if all queues together
 	// would take more than 256 MiB. If the limit on locked memory allows still fewer, [hal.Info.Mode]
 	// reports their number. With Copy "zero" it is raised if the card's receive ring needs more.
+	// With few frames, one peer behind a shaper on this machine can hold all buffers of the transmit
+	// ring, and so delay the other peers.
 	Frames int
 
 	// TrustChecksum is whether partial transport checksums, as senders on this machine leave

@@ -43,8 +43,6 @@ func slowCable(t *testing.T) (cable, string) {
 func TestBackPressure(t *testing.T) {
 	c, end := slowCable(t)
 	dev := c.open(t, "?filter=all&frames=256")
-	// The line is slow for everybody, also for the probe that could start a detour.
-	c.far.Run("bridge", "fdb", "replace", dev.Info().MAC.String(), "dev", "line0", "master", "static", "sticky")
 	rx, tx := firstQueue(t, dev)
 	far, s := c.far.PacketSocket(t, end), sleeper(t, dev)
 	const n = 1500

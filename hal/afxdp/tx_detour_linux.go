@@ -31,32 +31,16 @@ type detour struct {
 }
 
 // stallSlots is the number of slots that the kernel has to take in [afpacket.StallTime]. It is about half
-// of the default send buffer, and less than the chunks of the smallest queue.
+// of the default send buffer.
 const stallSlots = 48
 
-// noteRefusal records that the kernel has left packets in the ring, or has all chunks.
+// noteRefusal records that the kernel has left packets in the ring.
 func (q *txQueue) noteRefusal() {
 	d := &q.detour
 	if !d.stall.HasBegun() || q.ring.cached-d.stallIndex >= stallSlots {
 		d.stall.Begin()
 		d.stallIndex = q.ring.cached
 	}
-}
-
-// checkChunks continues or ends a stall when the kernel has taken all packets of the ring. A queue with few
-// chunks runs out of them before its send buffer is full, so the kernel never refuses its packets.
-func (q *txQueue) checkChunks(fd int) error {
-	if q.dirty || q.zero || q.detour.isActive || q.link.down.Load() {
-		return nil
-	}
-	switch free := len(q.pool.free); {
-	case free < q.txChain:
-		q.noteRefusal()
-		return q.startDetour(fd)
-	case free >= stallSlots: // a slow peer returns single chunks too
-		q.detour.stall.End()
-	}
-	return nil
 }
 
 // startDetour starts the detour if the packets that stall the ring do not fill the link.
@@ -74,9 +58,7 @@ func (q *txQueue) startDetour(fd int) error {
 	if !isOvertaken || err != nil {
 		return nil
 	}
-	if q.dirty {
-		err = q.emptyRing(fd)
-	}
+	err = q.emptyRing(fd)
 	q.detour.isActive = !q.dirty
 	return err
 }
@@ -147,7 +129,6 @@ func (q *txQueue) flushDetour() error {
 	q.reap()
 	if len(q.pool.free) == len(q.pool.holders) && d.queue.Load().IsIdle() {
 		d.isActive = false
-		d.stall.End()
 	}
 	return q.checkRings()
 }

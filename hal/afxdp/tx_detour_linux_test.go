@@ -24,7 +24,7 @@ func stalledCable(t *testing.T) (c cable, end string, packet []byte) {
 func TestStalledPeerIsReported(t *testing.T) {
 	t.Parallel()
 	c, _, packet := stalledCable(t)
-	dev := c.open(t, "?filter=all&frames=256") // the chunks run out before the send buffer fills
+	dev := c.open(t, "?filter=all&frames=1024")
 	_, tx := firstQueue(t, dev)
 	var accepted uint64
 	dropped := func() uint64 { return hal.StatsOf(dev).Drops[afpacket.TxSlowPeerName] }
@@ -46,22 +46,6 @@ func TestStalledPeerIsReported(t *testing.T) {
 	}
 	if warning := dev.Info().Warning; !strings.Contains(warning, afpacket.TxSlowPeerName) {
 		t.Errorf("the warning is %q, want the name of the counter", warning)
-	}
-}
-
-// The single chunks that a slow shaper returns do not end a stall. Otherwise no stall would last until the detour.
-func TestStallEndsWithMostChunks(t *testing.T) {
-	k := newFakeKernel(t, minFrames, 1500)
-	ours, _ := socketPair(t)
-	k.tx.descriptor.Open(ours)
-	k.tx.Tx(allocAll(t, &k.tx)[1:]) // the loan postpones the detour
-	for returned := range stallSlots + 1 {
-		flush(t, &k.tx)
-		if got := k.tx.detour.stall.HasBegun(); got != (returned < stallSlots) {
-			t.Fatalf("with %d free chunks, the ring is stalled: %t", returned, got)
-		}
-		k.completions.put(k.out.peek(returned).addr)
-		k.completions.publish()
 	}
 }
 

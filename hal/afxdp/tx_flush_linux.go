@@ -70,18 +70,14 @@ func (q *txQueue) Flush() error {
 		q.sendBackoff.reset() // the sleeper wakes when the link is up again
 	case q.dirty && q.sendBackoff.expired():
 		err := q.transmit(fd)
-		if err == nil && q.dirty && q.detour.stall.HasBegun() {
+		if err == nil && q.detour.stall.HasBegun() {
 			err = q.startDetour(fd)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	q.reap()
-	if err := q.checkChunks(fd); err != nil {
-		return err
-	}
-	if len(q.pool.free) >= q.txChain {
+	if q.reap(); len(q.pool.free) >= q.txChain {
 		q.allocBackoff.reset()
 		return q.checkRings()
 	}
@@ -190,4 +186,5 @@ func (q *txQueue) wakeNIC(fd int) {
 func (q *txQueue) markSent() {
 	q.dirty = false
 	q.sendBackoff.reset()
+	q.detour.stall.End()
 }

@@ -27,7 +27,6 @@ func TestShapedPeerStallsNoOther(t *testing.T) {
 		{"packet", "packet", "", false},
 		{"packet with a class", "packet", "", true},
 		{"afxdp", "afxdp", "?gso=off", false},
-		{"afxdp with few frames", "afxdp", "?gso=off&frames=256", false},
 		{"afxdp with GSO", "afxdp", "", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
