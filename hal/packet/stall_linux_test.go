@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -133,5 +134,29 @@ func TestFullRingIsNotReplaced(t *testing.T) {
 	dev.checkRings() // of an idle ring
 	if warning := dev.Info().Warning; warning != "" {
 		t.Error(warning)
+	}
+}
+
+// After a failed replacement, the ring's addresses may belong to other memory of the process.
+func TestFailedRingIsUnmappedOnce(t *testing.T) {
+	mapAt := func(hint unsafe.Pointer) []byte {
+		p, err := unix.MmapPtr(-1, 0, hint, slotBlock, unix.PROT_READ, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return unsafe.Slice((*byte)(p), slotBlock)
+	}
+	ring := slotRing{mem: mapAt(nil)}
+	address := unsafe.Pointer(&ring.mem[0])
+	if ring.replace(-1) == nil {
+		t.Fatal("the ring was replaced without a socket")
+	}
+	other := mapAt(address)
+	defer unmapRing(other)
+	if err := ring.unmap(); err != nil {
+		t.Error(err)
+	}
+	if err := unix.Madvise(other, unix.MADV_NORMAL); err != nil {
+		t.Errorf("the other memory is no longer mapped: %v", err)
 	}
 }
