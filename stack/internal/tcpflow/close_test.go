@@ -55,6 +55,40 @@ func TestNoEndLeavesAnythingBehind(t *testing.T) {
 			r.client.loseFrame()
 			r.listener.Release()
 		},
+		"TIME-WAIT with a lost ACK": func(r *rig) {
+			client, server := r.connect()
+			client.Release()
+			r.run()
+			server.Release()
+			r.turn(r.server, tcpconn.AckLater)
+			r.turn(r.client, tcpconn.AckLater)
+			r.server.loseFrame()
+		},
+		"cookie meets the limit of connections": func(r *rig) {
+			r.listener.listener.Backlog = 0
+			r.server.isFull = true
+			r.dial(r.client.set.NewEndpoint()).Abandon()
+		},
+		"client vanishes during the handshake": func(r *rig) {
+			r.server.isFull = true
+			r.dial(r.client.set.NewEndpoint()).Abandon()
+			r.client.set.SetGate(new(gate)) // keeps the client from sending a reset
+			r.pass(2 * time.Minute)
+		},
+		"close with unread bytes after a reset": func(r *rig) {
+			client, server := r.connect()
+			r.send(client, 1)
+			client.Reset(nil)
+			r.run()
+			server.Release()
+		},
+		"dial finds no port": func(r *rig) {
+			client, _ := r.connect()
+			if r.client.set.NewEndpoint().Dial(serverAddr, new(socket)) == nil {
+				r.t.Error("two connections have the same port")
+			}
+			client.Reset(nil)
+		},
 		"reset after a change of the routes": func(r *rig) {
 			client, _ := r.connect()
 			r.client.set.routes.Invalidate(bridge.Routes)
@@ -156,5 +190,101 @@ func TestLateCloseDoesNotProlongTimeWait(t *testing.T) {
 		if n := r.client.set.Len(); n != left || counted != left {
 			t.Errorf("%d connections are left and %d count as TIME-WAIT, want %d", n, counted, left)
 		}
+	}
+}
+
+// Servers send an error and then abort the connection, or close it without reading the request.
+func TestDeferredBytesPrecedeTheReset(t *testing.T) {
+	for name, abort := range map[string]func(r *rig, client, server *socket){
+		"Reset": func(_ *rig, _, server *socket) { server.Reset(nil) },
+		"data after Release": func(r *rig, client, server *socket) {
+			server.Release()
+			client.write([]byte("request"))
+			r.turn(r.client, tcpconn.AckLater)
+		},
+	} {
+		r := newRig(t, plenty)
+		client, server := r.connect()
+		server.Append([]byte("error"), server.now())
+		server.SendLater()
+		abort(r, client, server)
+		r.run()
+		if got, _ := client.read(); string(got) != "error" || client.State() != tcp.StateError || client.over == 0 {
+			t.Errorf("%s: the client has read %q, and is in state %v after %d calls of Over", name, got, client.State(), client.over)
+		}
+	}
+}
+
+// The client believes that it is connected, and would wait forever for a greeting.
+func TestEndOfListenerResetsItsHandshakes(t *testing.T) {
+	r := newRig(t, plenty)
+	r.connect()
+	client, syn := r.loseSYN()
+	r.replay(syn)
+	r.turn(r.client, tcpconn.AckLater)
+	r.server.loseFrame()
+	r.listener.Release()
+	r.run()
+	if err := client.ConnectError(); err != syscall.ECONNRESET {
+		t.Errorf("the client has the error %v", err)
+	}
+}
+
+func TestAcceptedFlowKeepsThePortOfAClosedListener(t *testing.T) {
+	r := newRig(t, plenty)
+	_, server := r.connect()
+	r.listener.Release()
+	r.port.Close()
+	if err := r.server.bind(serverAddr); err != syscall.EADDRINUSE {
+		t.Errorf("a bind beside the connection: %v", err)
+	}
+	server.Reset(nil)
+	must(t, r.server.bind(serverAddr))
+}
+
+func TestTimeWaitLimitEndsTheOldestConnection(t *testing.T) {
+	for name, closesLate := range map[string]bool{"closed before": false, "closed as the limit ends it": true} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, plenty)
+			var clients, servers [maxTimeWaits + 1]*socket
+			for i := range clients {
+				clients[i], servers[i] = r.connect()
+			}
+			for i := range maxTimeWaits {
+				r.shutDown(clients[i], servers[i])
+				if !closesLate {
+					clients[i].Release()
+				}
+				r.pass(time.Millisecond)
+			}
+			oldest, newest := clients[0], clients[maxTimeWaits]
+			must(t, newest.Shutdown(api.ShutWrite))
+			r.run()
+			servers[maxTimeWaits].Release()
+			r.turn(r.server, tcpconn.AckLater)
+			r.client.br.Receive(64, false) // a turn in which no timer runs
+			r.client.set.Send(tcpconn.AckLater)
+			oldest.Release()
+			r.client.set.Send(tcpconn.AckLater)
+			r.run()
+			if set := &r.client.set; set.HasKey(oldest.Key()) || !set.HasKey(newest.Key()) {
+				t.Errorf("the oldest connection is left: %t, and the newest: %t", set.HasKey(oldest.Key()), set.HasKey(newest.Key()))
+			}
+			r.pass(timers.TimeWait + time.Second)
+			if counted, _ := r.clock.TimeWaits(); counted != 0 {
+				t.Errorf("in the end %d connections count as TIME-WAIT", counted)
+			}
+		})
+	}
+}
+
+func TestClosedSetHasNoConnections(t *testing.T) {
+	r := newRig(t, plenty)
+	client, server := r.connect()
+	_, syn := r.loseSYN()
+	r.shutDown(server, client)
+	r.server.set.Close(nil)
+	if sent := r.replay(syn); sent != 0 || r.server.set.Len() != 0 {
+		t.Errorf("the server has sent %d segments, and has %d connections", sent, r.server.set.Len())
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
 // A gate has one verdict for all SYNs.
@@ -136,5 +137,21 @@ func TestAppendConnsListsFlowsAndHandshakes(t *testing.T) {
 		if got := r.server.set.AppendConns(nil, port); len(got) != want {
 			t.Errorf("port %d has the connections %v, want %d", port, got, want)
 		}
+	}
+}
+
+// No listener may get a segment from 0.0.0.0, and gVisor's listener would answer it.
+func TestGateGetsWhatIsNotForAListener(t *testing.T) {
+	r, g := newGatedRig(t)
+	_, frame := r.loseSYN()
+	ip := header.IPv4(frame[header.EthernetMinimumSize:])
+	ip.SetSourceAddressWithChecksumUpdate(header.IPv4Any)
+	segment := header.TCP(ip.Payload())
+	segment.SetFlags(uint8(header.TCPFlagAck))
+	segment.SetChecksum(0)
+	segment.SetChecksum(^segment.CalculateChecksum(header.PseudoHeaderChecksum(header.TCPProtocolNumber, header.IPv4Any, serverAddr.Addr, uint16(len(segment)))))
+	r.replay(frame)
+	if g.strays != 1 {
+		t.Errorf("the gate has got %d segments", g.strays)
 	}
 }

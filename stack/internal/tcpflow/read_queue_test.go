@@ -1,10 +1,12 @@
 package tcpflow
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
@@ -196,5 +198,64 @@ func TestFilledReadKeepsItsBytes(t *testing.T) {
 	r.server.set.CompleteReads(2)
 	if read.N != 10 {
 		t.Errorf("the read has %d bytes, want 10", read.N)
+	}
+}
+
+func TestEveryKindOfReadGetsTheBytes(t *testing.T) {
+	for name, prepare := range map[string]func(*api.Op){
+		"two buffers":        func(op *api.Op) { op.Bufs = [][]byte{make([]byte, 3), make([]byte, 4)} },
+		"empty first buffer": func(op *api.Op) { op.Bufs = [][]byte{{}, make([]byte, 7)} },
+		"no buffer": func(op *api.Op) {
+			op.Alloc = func(_ *api.Op, n int) [][]byte { return [][]byte{make([]byte, n)} }
+		},
+	} {
+		for _, waits := range []bool{true, false} {
+			r := newRig(t, plenty)
+			client, server := r.connect()
+			op, isDone := new(api.Op), false
+			op.Done = func(*api.Op) { isDone = true }
+			prepare(op)
+			if waits {
+				server.waiting = op
+			}
+			client.write([]byte("request"))
+			r.run()
+			if !isDone {
+				server.ReadOp(op)
+			}
+			if got := bytes.Join(op.Bufs, nil); string(got[:op.N]) != "request" {
+				t.Errorf("%s, waits=%t: the read has %q", name, waits, got[:op.N])
+			}
+		}
+	}
+}
+
+// A polledDevice has receive queues that implement hal.Looker.
+type polledDevice struct{ hal.Device }
+
+func (d polledDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
+	rx, tx, err := d.Device.Queue(i)
+	return struct {
+		hal.RxQueue
+		hal.Looker
+	}{RxQueue: rx}, tx, err
+}
+
+// A lone frame completes a read at once, but must not overwrite the bytes of an earlier turn.
+func TestLoneFrameAddsToAFilledRead(t *testing.T) {
+	near, far := newWire(t, 256)
+	r := newRigOn(t, near, polledDevice{far}, plenty)
+	client, server := r.connect()
+	r.server.readQuota = 0
+	read := newRead(10)
+	server.BeginRead(read)
+	client.write([]byte("first"))
+	r.run()
+	client.write([]byte("next"))
+	r.turn(r.client, tcpconn.AckLater)
+	r.server.br.Receive(64, true)
+	r.server.set.CompleteReads(1)
+	if got := read.Bufs[0][:read.N]; string(got) != "firstnext" {
+		t.Errorf("the read has %q", got)
 	}
 }

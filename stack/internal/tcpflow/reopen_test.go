@@ -2,9 +2,15 @@ package tcpflow
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/stack/internal/directory"
+	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
+	"github.com/ringtail-net/ringtail/stack/internal/timers"
+	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
 
@@ -15,6 +21,7 @@ func TestReopenedConnectionStartsAboveTheOldOne(t *testing.T) {
 		for _, isCompact := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s/compact=%t", waiter, isCompact), func(t *testing.T) {
 				r := newRig(t, plenty)
+				r.server.set.connSet = directory.NewConnSet(16, rand.New(rand.NewPCG(1, 2)).Uint64)
 				client, server := r.connect()
 				first, second := server, client
 				if waiter == "client" {
@@ -49,5 +56,34 @@ func TestReopenedConnectionStartsAboveTheOldOne(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// RFC 9293, section 3.10.7.4: a repeated FIN restarts TIME-WAIT. An old SYN does not end it.
+func TestLateSegmentsKeepTimeWait(t *testing.T) {
+	r := newRig(t, plenty)
+	otherClient, other := r.connect()
+	client, syn := r.loseSYN()
+	r.replay(syn)
+	r.run()
+	server := r.accept()
+	server.Release()
+	r.run()
+	client.Release()
+	r.turn(r.client, tcpconn.AckLater)
+	fin := r.server.loseFrame()
+	r.replay(fin)
+	r.shutDown(other, otherClient)
+	other.Release()
+	r.pass(timers.TimeWait / 2)
+	r.replay(fin)
+	r.pass(timers.TimeWait/2 + time.Second)
+	old := new(tcpconn.Segment)
+	old.ParseHeader(syn[header.EthernetMinimumSize+header.IPv4MinimumSize:])
+	if !r.server.set.HasKey(server.Key()) || r.server.set.Reopen(server.key, old) {
+		t.Error("TIME-WAIT has ended")
+	}
+	if r.server.set.HasKey(other.Key()) {
+		t.Error("the TIME-WAIT of a younger connection was prolonged too")
 	}
 }
