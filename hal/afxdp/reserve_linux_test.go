@@ -33,23 +33,6 @@ func kernelSocket(t *testing.T, ns *netlab.Namespace, network, at string) (socke
 	return socket, err
 }
 
-// doWithout calls f in a namespace, on a thread that lacks a capability.
-func doWithout(ns *netlab.Namespace, capability int, f func() error) error {
-	return ns.Do(func() error {
-		header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-		var all [2]unix.CapUserData
-		if err := unix.Capget(&header, &all[0]); err != nil {
-			return err
-		}
-		fewer := all
-		fewer[0].Effective &^= 1 << capability
-		if err := unix.Capset(&header, &fewer[0]); err != nil {
-			return err
-		}
-		return errors.Join(f(), unix.Capset(&header, &all[0]))
-	})
-}
-
 var kernelsAddrs = hal.Local{Addrs: addrs("10.0.0.2", "fd00::2")}
 
 // This test and the next one do not run in parallel with others. A child process of another test
@@ -130,7 +113,7 @@ func TestPortFilterRefusesKernelsServer(t *testing.T) {
 			t.Errorf("%+v: %v", server, err)
 		}
 		hal.SetLocal(dev, hal.Local{})
-		err = doWithout(c.near, unix.CAP_NET_BIND_SERVICE, func() error { return hal.SetLocal(dev, kernelsAddrs) })
+		err = c.near.DoWithout(unix.CAP_NET_BIND_SERVICE, func() error { return hal.SetLocal(dev, kernelsAddrs) })
 		if !errors.Is(err, server.want) {
 			t.Errorf("%+v, without CAP_NET_BIND_SERVICE: %v", server, err)
 		}
@@ -146,7 +129,7 @@ func TestPortFilterRefusesKernelsServer(t *testing.T) {
 func TestInspectionWarnsOfPrivilegedPorts(t *testing.T) {
 	c := sharedCable(t)
 	c.near.Run("sysctl", "-w", "net.ipv4.ip_unprivileged_port_start=500")
-	err := doWithout(c.near, unix.CAP_NET_BIND_SERVICE, func() error {
+	err := c.near.DoWithout(unix.CAP_NET_BIND_SERVICE, func() error {
 		i, err := findInterface("veth0")
 		if err != nil {
 			return err

@@ -91,6 +91,9 @@ func TestRefusedProgramNamesReason(t *testing.T) {
 	if text := fmt.Sprint(err); !strings.Contains(text, want) || strings.Contains(text, "\n") {
 		t.Errorf("want one line with %q: %v", want, err)
 	}
+	if _, err := loadProgram("empty", ebpf.XDP, 0, nil); !strings.Contains(fmt.Sprint(err), "loading the filter") {
+		t.Errorf("an error that is not the verifier's: %v", err)
+	}
 }
 
 func TestLacksFunction(t *testing.T) {

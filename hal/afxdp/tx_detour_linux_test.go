@@ -79,7 +79,7 @@ func TestDetourIsPostponed(t *testing.T) {
 		warning    string
 	}{{unix.CAP_NET_RAW, "packet socket"}, {unix.CAP_NET_ADMIN, "CAP_NET_ADMIN"}} {
 		testenv.WaitUntil(t, "the warning names "+lack.warning, func() bool {
-			if err := doWithout(c.near, lack.capability, q.Flush); err != nil || q.detour.isActive {
+			if err := c.near.DoWithout(lack.capability, q.Flush); err != nil || q.detour.isActive {
 				t.Fatalf("Flush returns %v, and the detour has begun: %t", err, q.detour.isActive)
 			}
 			return strings.Contains(dev.Info().Warning, lack.warning)

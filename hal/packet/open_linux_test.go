@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
@@ -214,4 +216,20 @@ func TestProbe(t *testing.T) {
 func TestNoUDPGSO(t *testing.T) {
 	ours, _ := cable(t)
 	netiftest.NoUDPGSO(t, netiftest.Open(t, ours, "packet:veth0?udp-gso=off"))
+}
+
+// Without CAP_NET_ADMIN, a receive buffer still gets its size, up to net.core.rmem_max.
+func TestBufferWithoutCapability(t *testing.T) {
+	const size = 50_000
+	_, ours, _ := hosts(t)
+	fd, _ := netiftest.SocketPair(t)
+	defer unix.Close(fd)
+	got := 0
+	err := ours.DoWithout(unix.CAP_NET_ADMIN, func() error {
+		got = growBuffer(fd, size)
+		return nil
+	})
+	if got != size || err != nil {
+		t.Errorf("the buffer has %d bytes, want %d: %v", got, size, err)
+	}
 }

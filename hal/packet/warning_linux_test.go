@@ -37,7 +37,7 @@ func TestWarnsWhenKernelTakesAddress(t *testing.T) {
 	}
 
 	dev := netiftest.Open(t, ours, "packet:veth0")
-	addrs := []netip.Addr{netip.MustParseAddr("10.78.0.9"), netip.MustParseAddr("fd78::9")}
+	addrs := []netip.Addr{netip.MustParseAddr("10.78.0.9"), netip.MustParseAddr("fd78::9"), netip.MustParseAddr("fe80::9")}
 	if err := hal.SetLocal(dev, hal.Local{Addrs: addrs}); err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestWarnsWhenKernelTakesAddress(t *testing.T) {
 		{"ip address add 10.78.0.9/24 dev veth0", "10.78.0.9"},
 		{"ip address del 10.78.0.9/24 dev veth0", ""},
 		{"ip address add fd78::9/64 dev veth0 nodad", "fd78::9"},
-		{"ip address del fd78::9/64 dev veth0", ""},
+		{"ip address add fe80::9/64 dev lo nodad; ip address del fd78::9/64 dev veth0", ""}, // a link-local address of another link
 		{"ip address add 10.78.0.9/32 dev lo", "10.78.0.9"},
 		{"ip route add local 10.79.0.0/24 dev lo", "10.78.0.9"}, // of another interface
 	} {
@@ -88,8 +88,10 @@ func TestLostNotifications(t *testing.T) {
 
 	// A closed device has no socket in the interface's namespace, and must not ask another namespace.
 	dev.Close()
+	ours.Run("ip", "link", "set", "veth0", "mtu", "1300")
 	dev.notificationsLost()
-	if after := dev.Info(); after.Warning != before.Warning {
-		t.Errorf("after Close the warning has become %q", after.Warning)
+	ours.Do(func() error { dev.updateLink(); return nil }) // here the index would find an interface
+	if after := dev.Info(); after.Warning != before.Warning || after.MTU != before.MTU {
+		t.Errorf("after Close the device has the MTU %d and the warning %q", after.MTU, after.Warning)
 	}
 }

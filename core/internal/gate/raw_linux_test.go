@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -73,4 +74,29 @@ func TestRawSocketsReceiveOnlyWatchedSegments(t *testing.T) {
 		}
 		watchPorts() // neither call may undo the other
 	}
+}
+
+func TestKernelWithoutIPv6NeedsNoIPv6Sockets(t *testing.T) {
+	ns := enterNamespace(t)
+	w := newWire(t, "wire0", local4)
+	var r *rawSockets
+	var sender *resetter
+	check(t, ns.Do(func() (err error) {
+		if err := netlab.ForbidFamily(unix.AF_INET6); err != nil {
+			return err
+		}
+		if r, err = openRawSockets(w.index); err == nil {
+			sender, err = openResetter(w.index)
+		}
+		return err
+	}))
+	defer r.close()
+	defer sender.close()
+	check(t, r.watchPorts([]uint32{80}, nil))
+	s := segment{conn: connOf(local4, 80, peer4, 1000), flags: flagSYN}
+	w.send(s)
+	testenv.WaitUntil(t, "the SYN arrives", func() bool {
+		got, _ := r.read(false, nil)
+		return slices.Contains(got, s)
+	})
 }

@@ -3,13 +3,12 @@ package e2e
 import (
 	"context"
 	"os/exec"
-	"runtime"
 	"strings"
 	"testing"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -58,16 +57,14 @@ func TestForbiddenFamily(t *testing.T) {
 	}
 }
 
-// runWithoutFamily returns the output of the command under the filter of forbidFamily.
+// runWithoutFamily returns the output of the command under the filter of netlab.ForbidFamily.
 func runWithoutFamily(ctx context.Context, family uint32, args []string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, testenv.Patience)
 	defer cancel()
 	var out []byte
 	done := make(chan error)
 	go func() {
-		// A filter cannot be removed, so the thread stays locked, and ends with this goroutine.
-		runtime.LockOSThread()
-		err := forbidFamily(family)
+		err := netlab.ForbidFamily(family)
 		if err == nil {
 			out, err = exec.CommandContext(ctx, binary, args...).CombinedOutput()
 		}
@@ -75,31 +72,4 @@ func runWithoutFamily(ctx context.Context, family uint32, args []string) (string
 	}()
 	err := <-done
 	return string(out), err
-}
-
-// forbidFamily makes socket(2) refuse an address family to the calling thread and its children.
-func forbidFamily(family uint32) error {
-	const (
-		load    = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS
-		ifEqual = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
-
-		// These are offsets in struct seccomp_data on a little-endian machine.
-		atCall          = 0
-		atFirstArgument = 16
-	)
-	filter := []unix.SockFilter{
-		{Code: load, K: atCall},
-		{Code: ifEqual, K: unix.SYS_SOCKET, Jf: 3},
-		{Code: load, K: atFirstArgument},
-		{Code: ifEqual, K: family, Jf: 1},
-		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(unix.EAFNOSUPPORT)},
-		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
-	}
-	program := &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
-	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0,
-		uintptr(unsafe.Pointer(program)))
-	if errno != 0 {
-		return errno
-	}
-	return nil
 }
