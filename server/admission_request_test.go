@@ -8,10 +8,16 @@ func newLoopWithoutHost() *loop {
 	return newLoop(&service{maxRequestBytes: defaultMaxRequestBytes}, nil, testShare)
 }
 
+// newRequest returns a connection that has buffered size bytes of a request.
+func newRequest(l *loop, size int, to account) *Conn {
+	c := &Conn{connState: new(connState), loop: l}
+	l.memory.append(&c.in, make([]byte, size), to)
+	return c
+}
+
 // newFinisher returns a connection whose request fills a buffer of size bytes, and counts as long.
 func newFinisher(l *loop, size int) *Conn {
-	c := &Conn{connState: new(connState), loop: l}
-	l.memory.append(&c.in, make([]byte, size), longRequests)
+	c := newRequest(l, size, longRequests)
 	c.grant.isFinisher = true
 	l.admission.finishers--
 	return c
@@ -65,5 +71,42 @@ func TestLongRequestGetsTheSizeOfTheLastOne(t *testing.T) {
 		if !c.growInput() || cap(c.in.data) != test.want {
 			t.Errorf("%s: the buffer has %d bytes, want %d", name, cap(c.in.data), test.want)
 		}
+	}
+}
+
+// If new uploads took the memory as it became free, a long upload that has begun would never finish.
+func TestNewUploadWaitsBehindABegunOne(t *testing.T) {
+	const size = 1 << 20
+	l := newLoopWithoutHost()
+	a := &l.admission
+	begun, fresh := newRequest(l, size, longRequests), newRequest(l, mediumBytes, lastReads)
+	a.finishers, a.usualSize = 0, 0
+	a.pool = size + fresh.inputSize()
+	if begun.growInput() || !fresh.mayGrowInput() {
+		t.Fatal("the pool must have room for the new upload alone")
+	}
+	if fresh.growInput() || l.nextQueue() != nil {
+		t.Fatal("the new upload passes the begun one")
+	}
+	a.pool = testShare / 2
+	if l.nextQueue() != &a.begunReads {
+		t.Error("the begun upload is not the first to continue")
+	}
+}
+
+// The server has stopped reading, so the client gets a whole new interval when the server reads again.
+func TestWaitForMemoryIsNoStall(t *testing.T) {
+	l := newLoopWithoutHost()
+	c := newRequest(l, mediumBytes, lastReads)
+	for range stallSweeps {
+		c.rx.progress.check(0)
+	}
+	l.memory.used[responses] = testShare
+	if c.growInput() {
+		t.Fatal("the request has grown without memory")
+	}
+	c.rx.progress.check(0)
+	if c.rx.progress.isStalled() {
+		t.Error("the client is stalled at the first sweep after its wait")
 	}
 }
