@@ -3,6 +3,7 @@ package packet
 import (
 	"errors"
 	"os"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -146,6 +147,41 @@ func TestNothingIsLeftAfterClose(t *testing.T) {
 		t.Errorf("packet sockets are left:\n%s", out)
 	}
 	netiftest.ThreadsReturn(t)
+}
+
+// With a rising limit, Open fails at each of its descriptors in turn, and leaves nothing behind.
+func TestOpenWithoutDescriptors(t *testing.T) {
+	if testenv.RunInChild(t) {
+		return
+	}
+	ours, _ := cable(t)
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a finalizer would hide a leak
+	var usual unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &usual); err != nil {
+		t.Fatal(err)
+	}
+	before, mapped := netiftest.Descriptors(t), rings(t)
+	for limit := uint64(0); ; limit++ {
+		if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: usual.Max}); err != nil {
+			t.Fatal(err)
+		}
+		dev, err := hal.Open(netiftest.SpecIn(ours, "packet:veth0?addr=kernel&queues=2"))
+		if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &usual); err != nil {
+			t.Fatal(err)
+		}
+		if err == nil {
+			dev.Close()
+		}
+		if fds, left := netiftest.Descriptors(t)-before, rings(t)-mapped; fds != 0 || left != 0 {
+			t.Fatalf("limit %d: %d descriptors and %d rings are left; Open: %v", limit, fds, left, err)
+		}
+		if err == nil {
+			return
+		}
+		if !errors.Is(err, unix.EMFILE) {
+			t.Fatalf("limit %d: %v, want EMFILE", limit, err)
+		}
+	}
 }
 
 // TestRingAfterClose: frames of a closed ring can be read and written while they are on loan. The

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/link"
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
@@ -212,6 +215,56 @@ func TestClosedPortRefusesLocalClients(t *testing.T) {
 	}
 }
 
+// divert attaches an sk_lookup program, which gives all new connections to a listener on port 81.
+func (l *lab) divert() {
+	fd, _ := l.socket()
+	check(l.t, unix.Bind(fd, &unix.SockaddrInet6{Port: 81}))
+	check(l.t, unix.Listen(fd, 16))
+	sockets, err := ebpf.NewMap(&ebpf.MapSpec{Type: ebpf.SockMap, KeySize: 4, ValueSize: 8, MaxEntries: 1})
+	testenv.Need(l.t, "afxdp", err) // that feature includes the right to use BPF
+	l.t.Cleanup(func() { sockets.Close() })
+	check(l.t, sockets.Put(uint32(0), uint64(fd)))
+	const skPass = 1
+	spec := &ebpf.ProgramSpec{Type: ebpf.SkLookup, AttachType: ebpf.AttachSkLookup}
+	spec.Instructions = asm.Instructions{
+		asm.Mov.Reg(asm.R6, asm.R1),
+		asm.LoadMapPtr(asm.R1, sockets.FD()),
+		asm.StoreImm(asm.RFP, -4, 0, asm.Word), // the key
+		asm.Mov.Reg(asm.R2, asm.RFP),
+		asm.Add.Imm(asm.R2, -4),
+		asm.FnMapLookupElem.Call(),
+		asm.JEq.Imm(asm.R0, 0, "pass"),
+		asm.Mov.Reg(asm.R7, asm.R0),
+		asm.Mov.Reg(asm.R1, asm.R6),
+		asm.Mov.Reg(asm.R2, asm.R7),
+		asm.Mov.Imm(asm.R3, 0),
+		asm.FnSkAssign.Call(),
+		asm.Mov.Reg(asm.R1, asm.R7),
+		asm.FnSkRelease.Call(),
+		asm.Mov.Imm(asm.R0, skPass).WithSymbol("pass"),
+		asm.Return(),
+	}
+	program, err := ebpf.NewProgram(spec)
+	check(l.t, err)
+	defer program.Close()
+	namespace, err := os.Open(l.ns.Path())
+	check(l.t, err)
+	defer namespace.Close()
+	attached, err := link.AttachNetNs(int(namespace.Fd()), program)
+	check(l.t, err)
+	l.t.Cleanup(func() { attached.Close() })
+}
+
+// The kernel would give these SYNs to another listener, so the host neither accepts nor resets them.
+func TestDivertedSYNIsNotAnswered(t *testing.T) {
+	l := newLab(t).open(asBypass)
+	closePort := l.listen()
+	l.divert()
+	l.want(l.newSYN(local4, peer4), nobody)
+	closePort()
+	l.want(l.newSYN(local4, peer4), nobody)
+}
+
 func TestStrayIsResetAfterItHasPassed(t *testing.T) {
 	l := newLab(t).open(asTap)
 	l.listen()
@@ -384,19 +437,20 @@ func TestWorkerHandsOver(t *testing.T) {
 	})
 }
 
+func descriptors(t *testing.T) int {
+	list, err := os.ReadDir("/proc/self/fd")
+	check(t, err)
+	return len(list)
+}
+
 // With a rising limit, the gate fails at each of its descriptors in turn. It logs that, and leaks nothing.
 func TestOpenWithoutDescriptors(t *testing.T) {
 	l := newLab(t)
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
-	descriptors := func() int {
-		list, err := os.ReadDir("/proc/self/fd")
-		check(t, err)
-		return len(list)
-	}
 	var usual unix.Rlimit
 	check(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &usual))
 	for limit, hasStopped := uint64(0), true; hasStopped; limit++ {
-		before := descriptors()
+		before := descriptors(t)
 		check(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: usual.Max}))
 		l.open(asTap)
 		check(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &usual))
@@ -410,10 +464,19 @@ func TestOpenWithoutDescriptors(t *testing.T) {
 		l.log.Reset()
 		_, closeSocket := l.socket() // it reuses a number, which Close must not close again
 		l.gate.Close()
-		if leaked := descriptors() - before - 1; leaked != 0 {
+		if leaked := descriptors(t) - before - 1; leaked != 0 {
 			t.Fatalf("limit %d: %d descriptors are left", limit, leaked)
 		}
 		closeSocket()
+	}
+}
+
+func TestFailedAlarmLeavesNoDescriptor(t *testing.T) {
+	enterNamespace(t)
+	before := descriptors(t)
+	_, err := openAlarm([]int{-1}, nil)
+	if leaked := descriptors(t) - before; leaked != 0 || !errors.Is(err, unix.EBADF) {
+		t.Errorf("%d descriptors are left after %v, want 0 after EBADF", leaked, err)
 	}
 }
 
