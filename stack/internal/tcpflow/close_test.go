@@ -288,3 +288,25 @@ func TestClosedSetHasNoConnections(t *testing.T) {
 		t.Errorf("the server has sent %d segments, and has %d connections", sent, r.server.set.Len())
 	}
 }
+
+// A closed host retransmits nothing, so a peer that missed its last segment would keep waiting.
+func TestCloseSendsTheACKThatIsStillDue(t *testing.T) {
+	for name, isFull := range map[string]bool{"free device": false, "full device": true} {
+		r := newRig(t, plenty)
+		client, server := r.connect()
+		must(t, client.Shutdown(api.ShutWrite))
+		r.run()
+		if isFull {
+			r.fillDevice()
+		}
+		must(t, server.Shutdown(api.ShutWrite))
+		server.SendNow()
+		_, err := r.client.br.Receive(64, false) // The host closes before this turn sends the ACK.
+		must(t, err)
+		r.client.set.Close(nil)
+		r.run()
+		if got := server.State(); got != tcp.StateClose {
+			t.Errorf("%s: the peer is in state %v", name, got)
+		}
+	}
+}

@@ -69,3 +69,23 @@ func TestFlowFollowsTheMemoryOfAnotherCore(t *testing.T) {
 		t.Errorf("after the reset %d flows are small", n)
 	}
 }
+
+// Without the update, the peer would keep to the small window until its next segment got an ACK.
+func TestEndOfPressureReopensTheWindow(t *testing.T) {
+	const perPeer = 64 << 10
+	r := newRig(t, perPeer)
+	client, server := r.connect()
+	share := r.server.memory.Open(netip.MustParseAddr("10.0.0.1"))
+	r.server.memory.Set(&share, perPeer)
+	r.send(client, 100_000) // This uses up the window of the handshake.
+	for server.Unread() > 0 {
+		server.read()
+		r.pass(limit.ReviewInterval)
+	}
+	small := client.Info().PeerWindow
+	r.server.memory.Set(&share, 0)
+	r.pass(limit.ReviewInterval)
+	if got := client.Info().PeerWindow; got <= 2*small {
+		t.Errorf("the window is %d bytes, and was %d bytes under pressure", got, small)
+	}
+}
