@@ -126,3 +126,35 @@ func TestNextHopKeepsItsAddressOnlyWhileInUse(t *testing.T) {
 		}
 	}
 }
+
+// If gVisor skips a router's entry, the next hop has the peer's key instead of the shared key.
+func TestForgetFreesANextHopThatIsNotShared(t *testing.T) {
+	o, c := newRoutedHost(t)
+	key := RouteKey{Local: addr("10.0.0.1"), Remote: addr("10.0.1.3")}
+	subnet := gv.Subnet(netip.MustParsePrefix("10.0.1.0/24"))
+	const missingNIC = 2
+	o.st.AddRoute(tcpip.Route{Destination: subnet, NIC: missingNIC, Gateway: gv.Address(addr("10.0.0.2"))})
+	must(t, o.st.AddStaticNeighbor(1, header.IPv4ProtocolNumber, gv.Address(key.Remote), "\x02peer\x03"))
+	hop := c.find(&key)
+	c.Forget(key)
+	if len(c.hops) > 0 || hop.refs > 0 {
+		t.Errorf("%d next hops are cached, and the peer's has %d references", len(c.hops), hop.refs)
+	}
+}
+
+// A peer can choose an address that collides, and must not evade the limit of resolutions that way.
+func TestIsResolvedTellsCollidingAddressesApart(t *testing.T) {
+	_, c := newRoutedHost(t)
+	neighbor := addr("10.0.0.3")
+	c.Send(&RouteKey{Remote: neighbor}, 7, 9, 0, nil, 0)
+	other := neighbor.Next()
+	for c.recentFor(other, 0) != c.recentFor(neighbor, 0) {
+		other = other.Next()
+	}
+	if !c.IsResolved(neighbor) {
+		t.Error("the neighbour is not resolved")
+	}
+	if c.IsResolved(other) {
+		t.Errorf("%v counts as resolved", other)
+	}
+}
