@@ -84,7 +84,9 @@ const hidden = "10.7.0.0/16"
 // router makes a namespace a router that answers with ICMP errors only.
 func (w *testbed) router(ns *netlab.Namespace) {
 	sysctl(ns, "ip_forward", "1")
-	sysctl(ns, "icmp_ratelimit", "0") // otherwise the kernel limits ICMP errors
+	// The kernel sends a burst of five routing errors in any case. With icmp_ratelimit=0, another
+	// row's ICMP error would use up that burst, because both limits share a token bucket.
+	sysctl(ns, "icmp_ratemask", "0")
 	ns.Run("ip", "route", "add", "prohibit", "10.7.1.0/24")
 	ns.Run("ip", "route", "add", "unreachable", "10.7.2.0/24")
 	w.prohibited, w.unreachable, w.unknown = netip.MustParseAddr("10.7.1.1"), netip.MustParseAddr("10.7.2.1"), netip.MustParseAddr("10.7.3.1")
