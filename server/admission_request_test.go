@@ -110,3 +110,17 @@ func TestWaitForMemoryIsNoStall(t *testing.T) {
 		t.Error("the client is stalled at the first sweep after its wait")
 	}
 }
+
+// A connection that had closed itself to make room would go on to buffer its response.
+func TestStalledConnectionIsNotItsOwnVictim(t *testing.T) {
+	l := newLoopWithoutHost()
+	c := newRequest(l, mediumBytes, longRequests)
+	c.phase = closing // This loop has no host that could close the connection.
+	l.conns = append(l.conns, c)
+	for !c.isStalled() {
+		c.tx.progress.check(0)
+	}
+	if c.makeRoom(l.memory.free() + 1) {
+		t.Error("the connection has made room with its own memory")
+	}
+}
