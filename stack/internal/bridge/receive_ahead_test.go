@@ -92,8 +92,10 @@ func TestDiscardReceivedReleasesTheFramesReadAhead(t *testing.T) {
 func TestErrorFollowsTheFramesReadAhead(t *testing.T) {
 	s, br := newSYNSource(t, 10)
 	s.err = hal.ErrClosed
-	if br.ReadAhead() || br.ReadAhead() {
-		t.Error("a device that has failed is reported as empty")
+	for call := range 2 { // The second call must remember the error.
+		if br.ReadAhead() {
+			t.Errorf("call %d: a device that has failed is reported as empty", call)
+		}
 	}
 	if _, err := br.Receive(rxBurst, false); err != hal.ErrClosed || s.answered != 10 {
 		t.Errorf("Receive returns %v after %d of 10 frames", err, s.answered)
