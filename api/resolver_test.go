@@ -117,7 +117,7 @@ func TestResolverWithoutServers(t *testing.T) {
 
 // Only a Net on the kernel's sockets that has no Names uses the machine's resolver.
 func TestResolverOfTheMachine(t *testing.T) {
-	onKernel, onStub := api.New(must1(kernel.Open(netip.MustParseAddr("127.0.0.1"))), api.Config{}), api.New(&stub{}, api.Config{})
+	onKernel, onStub := api.New(must1(kernel.Open(netip.Addr{})), api.Config{}), api.New(&stub{}, api.Config{})
 	defer onKernel.Exit()
 	defer onStub.Exit()
 	if onKernel.Net().Resolver() != net.DefaultResolver {
