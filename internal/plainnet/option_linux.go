@@ -138,12 +138,15 @@ func (s *socket) setsockopt(name optionName, value []byte) (err error) {
 // setElsewhere handles an option that has no counterpart on the host's socket.
 func (s *socket) setElsewhere(name optionName, value []byte) error {
 	o := describe(name)
+	s.noteKey(name, value)
 	isZero := !slices.ContainsFunc(value, func(b byte) bool { return b != 0 })
 	switch {
 	case o.support == readOnly:
 		return unix.ENOPROTOOPT
 	case o.initial == 0 && isZero, o.initial != 0 && integer(value) == o.initial:
 		// The socket already behaves in this way.
+	case o.support == refused && isKeyOption(name):
+		return s.refuseKey()
 	case o.support == refused:
 		s.h.warn("setting %s fails, because the host lacks this option, and ignoring it would expose or alter data"+kernelAdvice, o.name)
 		return unix.ENOPROTOOPT

@@ -138,6 +138,7 @@ var socketOptions = []linuxOption{
 }
 
 var tcpOptions = []linuxOption{
+	{tcpAODelKey, "TCP_AO_DEL_KEY", effective, 0}, // see noteKey
 	{unix.TCP_CONGESTION, "TCP_CONGESTION", effective, 0},
 	{unix.TCP_KEEPCNT, "TCP_KEEPCNT", effective, 9},
 	{unix.TCP_KEEPIDLE, "TCP_KEEPIDLE", effective, 7200},
@@ -146,8 +147,8 @@ var tcpOptions = []linuxOption{
 	{unix.TCP_NODELAY, "TCP_NODELAY", effective, 0},
 	{unix.TCP_NOTSENT_LOWAT, "TCP_NOTSENT_LOWAT", effective, 0},
 	{unix.TCP_USER_TIMEOUT, "TCP_USER_TIMEOUT", effective, 0},
-	{38, "TCP_AO_ADD_KEY", refused, 0},
-	{40, "TCP_AO_INFO", refused, 0},
+	{tcpAOAddKey, "TCP_AO_ADD_KEY", refused, 0},
+	{tcpAOInfo, "TCP_AO_INFO", refused, 0},
 	{unix.TCP_MD5SIG, "TCP_MD5SIG", refused, 0},
 	{unix.TCP_MD5SIG_EXT, "TCP_MD5SIG_EXT", refused, 0},
 	{unix.TCP_REPAIR, "TCP_REPAIR", refused, 0},

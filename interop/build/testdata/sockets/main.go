@@ -68,6 +68,19 @@ func execute(words []string) (string, error) {
 	case "join": // GROUP INTERFACE
 		raw, _ := opened[len(opened)-1].(syscall.Conn).SyscallConn()
 		return "ok", join(raw, words[1], words[2])
+	case "key": // PREFIX [SECRET]
+		raw, _ := opened[len(opened)-1].(syscall.Conn).SyscallConn()
+		return "ok", setKey(raw, words[1], strings.Join(words[2:], " "))
+	case "dial-with-key": // ADDRESS PREFIX SECRET
+		d := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
+			setKey(raw, words[2], words[3]) // the program ignores a failure
+			return nil
+		}}
+		c, err := d.Dial("tcp", words[1])
+		if err != nil {
+			return "", err
+		}
+		return owner(c)
 	case "share": // ADDRESS GROUP INTERFACE
 		return share(words[1], words[2], words[3])
 	case "send": // ADDRESS
@@ -207,6 +220,26 @@ func join(raw syscall.RawConn, group, device string) error {
 	request := syscall.IPMreqn{Multiaddr: netip.MustParseAddr(group).As4(), Ifindex: int32(i.Index)}
 	return control(raw, func(fd int) error {
 		return syscall.SetsockoptIPMreqn(fd, syscall.IPPROTO_IP, syscall.IP_ADD_MEMBERSHIP, &request)
+	})
+}
+
+// setKey sets the TCP-MD5 key of a prefix, or removes it if the secret is empty.
+func setKey(raw syscall.RawConn, peers, secret string) error {
+	const md5SigExt, hasPrefix = 32, 1
+	prefix := netip.MustParsePrefix(peers)
+	var value [216]byte // struct tcp_md5sig
+	value[128], value[129] = hasPrefix, byte(prefix.Bits())
+	binary.NativeEndian.PutUint16(value[130:], uint16(copy(value[136:], secret)))
+	return control(raw, func(fd int) error {
+		if family, _ := syscall.GetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_DOMAIN); family == syscall.AF_INET {
+			binary.NativeEndian.PutUint16(value[:], syscall.AF_INET)
+			copy(value[4:], prefix.Addr().AsSlice())
+		} else {
+			ip := prefix.Addr().As16()
+			binary.NativeEndian.PutUint16(value[:], syscall.AF_INET6)
+			copy(value[8:], ip[:])
+		}
+		return syscall.SetsockoptString(fd, syscall.IPPROTO_TCP, md5SigExt, string(value[:]))
 	})
 }
 
