@@ -1,7 +1,7 @@
 package api_test
 
 import (
-	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,9 +22,9 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// TestDnsmasq queries a server of another project, over a TAP.
-func TestDnsmasq(t *testing.T) {
-	t.Parallel()
+// besideDnsmasq returns a namespace for dnsmasq, with the addresses 10.53.0.1 and fd53::1, and a
+// host behind a TAP of that namespace.
+func besideDnsmasq(t *testing.T) (*netlab.Namespace, *api.LibOS) {
 	err := netlab.Available()
 	if _, missing := exec.LookPath("dnsmasq"); missing != nil {
 		err = errors.Join(err, fmt.Errorf("%w (install dnsmasq-base)", missing))
@@ -38,6 +39,13 @@ func TestDnsmasq(t *testing.T) {
 	t.Cleanup(func() { lib.Exit() })
 	must(h.Ready(t.Context()))
 	ns.WaitForIPv6()
+	return ns, lib
+}
+
+// TestDnsmasq queries a server of another project, over a TAP.
+func TestDnsmasq(t *testing.T) {
+	t.Parallel()
+	ns, lib := besideDnsmasq(t)
 	var long []string
 	for i := range 8 {
 		long = append(long, fmt.Sprintf("%0200d", i))
@@ -93,24 +101,96 @@ func TestDnsmasq(t *testing.T) {
 	}
 }
 
+// With --strict-order, dnsmasq asks its public server if it takes a repeated query as a failure of
+// the slow private server. The public server would deny that the name exists.
+func TestRepeatsKeepDnsmasqOnItsFirstServer(t *testing.T) {
+	t.Parallel()
+	ns, lib := besideDnsmasq(t)
+	n := lib.Net()
+	privateZone := zone{}
+	for i := range 30 {
+		privateZone[fmt.Sprintf("db%d.internal.", i)] = []string{"A 10.53.0.9"}
+	}
+	private := serveNamesAt(t, n, "5301", privateZone, nil)
+	private.setFaults(always(replyFault{delay: 3500 * time.Millisecond}))
+	public := serveNamesAt(t, n, "5302", nil, nil)
+	log := startDnsmasq(t, ns, "--bind-interfaces", "--listen-address=10.53.0.1", "--log-queries",
+		"--strict-order", "--server=10.53.0.2#5301", "--server=10.53.0.2#5302")
+	n.SetNames(api.Names{Servers: []netip.AddrPort{netip.MustParseAddrPort("10.53.0.1:53")}, Timeout: testenv.Patience})
+
+	// dnsmasq goes by the real clock, and a busy machine can delay a repeat on its way there. So a
+	// round counts only if dnsmasq has logged the query and its three repeats within a second.
+	for name := range privateZone {
+		name = strings.TrimSuffix(name, ".")
+		ending, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		begin := time.Now()
+		dials := make(chan error, 2)
+		for range cap(dials) {
+			go func() {
+				c, err := n.DialContext(ending, "udp4", name+":9")
+				if err == nil {
+					c.Close()
+				}
+				dials <- err
+			}()
+		}
+		testenv.WaitUntil(t, "the end of the repeats", func() bool {
+			return log.count("query[A] "+name) >= 4 || len(dials) > 0 || time.Since(begin) >= time.Second
+		})
+		isPunctual := time.Since(begin) < time.Second
+		if !isPunctual {
+			cancel()
+		}
+		err := errors.Join(<-dials, <-dials)
+		if isPunctual {
+			if err != nil || slices.Contains(public.queries(), "udp A "+name+".") {
+				t.Errorf("dnsmasq has asked its public server, or the dials have failed: %v\n%s", err, log)
+			}
+			return
+		}
+	}
+	t.Errorf("dnsmasq has never received three repeats within a second:\n%s", log)
+}
+
+// A dnsmasqLog collects the output of dnsmasq. It is safe for concurrent use.
+type dnsmasqLog struct {
+	mu   sync.Mutex
+	text []byte
+}
+
+func (l *dnsmasqLog) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.text = append(l.text, p...)
+	return len(p), nil
+}
+
+func (l *dnsmasqLog) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return string(l.text)
+}
+
+func (l *dnsmasqLog) count(text string) int { return strings.Count(l.String(), text) }
+
 // startDnsmasq starts a server with only the records of its arguments, and waits until it listens.
 // It ends with the test.
-func startDnsmasq(t *testing.T, ns *netlab.Namespace, args ...string) {
+func startDnsmasq(t *testing.T, ns *netlab.Namespace, args ...string) *dnsmasqLog {
 	cmd := ns.Command("dnsmasq", append([]string{"--keep-in-foreground", "--conf-file=/dev/null", "--no-resolv", "--no-hosts",
 		"--user=root", "--pid-file=", "--log-facility=-", "--local=/test/"}, args...)...)
-	log := must1(cmd.StderrPipe())
+	log := new(dnsmasqLog)
+	cmd.Stderr = log
 	must(cmd.Start())
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
 	})
-	var lines []string
-	for in := bufio.NewScanner(log); in.Scan(); {
-		if lines = append(lines, in.Text()); strings.Contains(in.Text(), ": started") {
-			return
-		}
+	testenv.WaitUntil(t, "the first line of dnsmasq", func() bool { return log.count("\n") > 0 })
+	if log.count(": started") == 0 {
+		t.Fatalf("dnsmasq has not started:\n%s", log)
 	}
-	t.Fatalf("dnsmasq has not started:\n%s", strings.Join(lines, "\n"))
+	return log
 }
 
 // passiveOpens returns how many TCP connections the kernel has accepted in ns.

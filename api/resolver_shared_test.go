@@ -56,8 +56,8 @@ func TestDialsShareALookup(t *testing.T) {
 			}
 			l.dialsEnd(nil, dials...)
 			l.took("the dials", lateness)
-			if got := l.server.queries(); len(got) != 6 {
-				l.Errorf("%d queries, want one and two repeats for each family", len(got))
+			if got := l.server.queries(); len(got) != 8 {
+				l.Errorf("%d queries, want one and three repeats for each family", len(got))
 			}
 		}
 	})
@@ -75,7 +75,7 @@ func TestDialsShareAFailedLookup(t *testing.T) {
 				l.Errorf("%s: %v", name, err)
 			}
 		}
-		l.queried("both spellings, with two repeats", "udp A empty.test.", "udp A empty.test.", "udp A empty.test.")
+		l.queried("both spellings, with three repeats", slices.Repeat([]string{"udp A empty.test."}, 4)...)
 	})
 }
 
@@ -95,7 +95,7 @@ func TestCancelSparesASharedLookup(t *testing.T) {
 		l.dialsEnd(context.Canceled, first)
 		l.took("the cancels", 0)
 		l.dialsEnd(nil, third, fourth)
-		l.queried("the repeats after the first dial is cancelled", "udp A www.test.", "udp A www.test.")
+		l.queried("the repeats after the first dial is cancelled", slices.Repeat([]string{"udp A www.test."}, 3)...)
 	})
 }
 
@@ -139,7 +139,7 @@ func TestSharedLookupKeepsEachTimeout(t *testing.T) {
 		shorter := l.startDial(ctx, 600*time.Millisecond, "udp4", "www.test")
 		time.Sleep(500 * time.Millisecond)
 		longer := l.startDial(ctx, 2900*time.Millisecond, "udp4", "www.test")
-		l.queried("three dials, with a repeat", "udp A www.test.", "udp A www.test.")
+		l.queried("three dials, with two repeats", slices.Repeat([]string{"udp A www.test."}, 3)...)
 		l.dialsEnd(context.DeadlineExceeded, shorter)
 		l.took("the shorter timeout", 600*time.Millisecond)
 		l.dialsEnd(context.DeadlineExceeded, first)
