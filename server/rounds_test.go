@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"testing"
 	"testing/synctest"
+	"unicode"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -153,6 +154,38 @@ func TestRequestWithoutAResponseAsksForARound(t *testing.T) {
 		l.addTestConn().handle(popped("a"))
 		if l.rounds.hasWoken != test.want {
 			t.Errorf("%s: a round follows: %v", name, l.rounds.hasWoken)
+		}
+	}
+}
+
+// A round after each message would slow a client whose messages need no response.
+func TestOnlyAWakeRenewsTheRoundForARequest(t *testing.T) {
+	// In the events, a and b are requests of two clients, and A and B are their calls of OnWake.
+	// In want, r marks the events that a round follows.
+	for name, test := range map[string]struct{ events, want string }{
+		"a stream":                   {"aaa", "r--"},
+		"requests with responses":    {"aAaAa", "r-r-r"},
+		"requests after a stream":    {"aaAaAa", "r--r-r"},
+		"requests beside a stream":   {"abBabBab", "rr--r--r"},
+		"a stream that wakes others": {"aBaBa", "r----"},
+	} {
+		l := newTestLoop(t)
+		l.rounds.isRealTime = true
+		l.service.handler = func(_ *Conn, in []byte) (int, error) { return len(in), nil }
+		l.service.onWake = func(*Conn, bool) error { return nil }
+		conns := map[rune]*Conn{'a': l.addTestConn(), 'b': l.addTestConn()}
+		got := ""
+		for _, event := range test.events {
+			if c := conns[unicode.ToLower(event)]; unicode.IsUpper(event) {
+				c.callOnWake(false)
+			} else {
+				c.serve([]byte("request"))
+			}
+			got += map[bool]string{true: "r", false: "-"}[l.rounds.hasWoken]
+			l.rounds.hasWoken = false
+		}
+		if got != test.want {
+			t.Errorf("%s: got %s for %s, want %s", name, got, test.events, test.want)
 		}
 	}
 }

@@ -37,6 +37,17 @@ func (c *Conn) Abort(cause error) {
 	}
 }
 
+// expectWake follows a request that Handler has consumed without a response. A goroutine of the
+// service will probably respond, so the loop yields to it. But the messages of some clients never
+// get a response, and a yield after each would slow them. So the loop yields only once for a
+// connection until that connection is woken.
+func (c *Conn) expectWake() {
+	if !c.dispatch.expectsWake {
+		c.dispatch.expectsWake = true
+		c.loop.rounds.noteWoken(c.phase)
+	}
+}
+
 // callOnWake may be called once admitCall has allowed it.
 func (c *Conn) callOnWake(isLast bool) {
 	if !isLast { // the last call may come while the connection is in the mailbox
@@ -44,6 +55,7 @@ func (c *Conn) callOnWake(isLast bool) {
 		c.ignoresWake.Swap(false) // unlike Store, it sees what the ignored callers have written
 	}
 	c.dispatch.wakeGoesFirst = false
+	c.dispatch.expectsWake = false
 	c.call(func(c *Conn, _ []byte) (int, error) { return 0, c.loop.service.onWake(c, isLast) }, nil)
 	c.grant.wasShort = c.out.isAtMost(shortBytes) && c.job == nil
 }
