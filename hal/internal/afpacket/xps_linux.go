@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 )
 
 // CheckOrder reports whether an interface sends the packets of a packet socket in order. If it may
@@ -48,14 +49,16 @@ func findXPS(link *netlink.LinkAttrs) (string, error) {
 	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
 		return "", fmt.Errorf("CPU affinity: %w", err)
 	}
-	root := "/sys"
-	if fd, err := mountSysfs(); err == nil {
-		defer unix.Close(fd)
-		root = fmt.Sprintf("/proc/self/fd/%d", fd)
+	interfaces := "/sys/class/net"
+	// A seccomp filter such as systemd's @system-service kills the process for trying to mount, so
+	// try only if a mount is needed and can succeed.
+	if !shows(interfaces, link) && netif.Missing("CAP_SYS_ADMIN") == nil {
+		if fd, err := mountSysfs(); err == nil {
+			defer unix.Close(fd)
+			interfaces = fmt.Sprintf("/proc/self/fd/%d/class/net", fd)
+		}
 	}
-	interfaces := root + "/class/net"
-	address, err := os.ReadFile(path.Join(interfaces, link.Name, "address"))
-	if err != nil || strings.TrimSpace(string(address)) != link.HardwareAddr.String() {
+	if !shows(interfaces, link) {
 		return "", errors.New("/sys does not show this interface")
 	}
 
@@ -74,6 +77,16 @@ func findXPS(link *netlink.LinkAttrs) (string, error) {
 		}
 	}
 	return "", nil
+}
+
+// shows reports whether a directory of sysfs has link, rather than a namesake in another network
+// namespace. The MAC address alone does not tell, because cloned namespaces share it.
+func shows(interfaces string, link *netlink.LinkAttrs) bool {
+	read := func(file string) string {
+		text, _ := os.ReadFile(path.Join(interfaces, link.Name, file)) // a missing file matches no index
+		return strings.TrimSpace(string(text))
+	}
+	return read("ifindex") == strconv.Itoa(link.Index) && read("address") == link.HardwareAddr.String()
 }
 
 // separates reports whether a CPU mask contains some of the allowed CPUs, but not all of them. The
