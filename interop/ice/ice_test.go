@@ -10,6 +10,8 @@ import (
 
 	"github.com/pion/ice/v4"
 	"github.com/pion/stun/v4"
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/interop/internal/rig"
 	"github.com/ringtail-net/ringtail/sim"
 )
 
@@ -49,6 +51,25 @@ func TestHairpin(t *testing.T) {
 	}
 }
 
+// On kernel:, the adapter gets the sockets of package net.
+func TestKernel(t *testing.T) {
+	host := rig.Open(t, ringtail.Config{HAL: "kernel:"}, "127.0.0.1/8").Host
+	server := must(host.Net().ListenPacket("udp4", "127.0.0.1:0"))
+	defer server.Close()
+	go serveSTUN(server)
+	n := hostNet{net: host.Net(), addr: host.Addrs()[0].Addr()}
+	alice, bob := newAgent(t, n, server.LocalAddr().String()), newAgent(t, n, server.LocalAddr().String())
+	defer alice.Close()
+	defer bob.Close()
+
+	a, b := must(alice.StartDial(signal(bob, alice))), must(bob.StartAccept(signal(alice, bob)))
+	ctx, cancel := context.WithTimeout(t.Context(), rig.MaxWait)
+	defer cancel()
+	must(0, alice.AwaitConnect(ctx))
+	must(0, bob.AwaitConnect(ctx))
+	greet(t, a, b)
+}
+
 // check runs a subtest with an agent behind each of two NATs. If they connect, they must still reach
 // each other after the timeout of the NATs, by their keep-alives.
 func check(t *testing.T, name string, connects bool, nats func(*sim.World) (alice, bob *sim.NAT)) {
@@ -57,7 +78,8 @@ func check(t *testing.T, name string, connects bool, nats func(*sim.World) (alic
 			w.SetRealism(1)
 			go serveSTUN(must(w.Host("stun").Net().ListenPacket("udp4", ":3478")))
 			left, right := nats(w)
-			alice, bob := newAgent(w, left.Host("alice")), newAgent(w, right.Host("bob"))
+			agentOn := func(h *sim.Host) *ice.Agent { return newAgent(w.T, hostNet{net: h.Net(), addr: h.Addr()}, "stun:3478") }
+			alice, bob := agentOn(left.Host("alice")), agentOn(right.Host("bob"))
 			defer alice.Close()
 			defer bob.Close()
 
@@ -73,24 +95,30 @@ func check(t *testing.T, name string, connects bool, nats func(*sim.World) (alic
 				return
 			}
 			time.Sleep(3 * time.Minute)
-			for _, ends := range [][2]*ice.Conn{{a, b}, {b, a}} {
-				must(ends[0].Write([]byte("hello")))
-				p := make([]byte, 100)
-				if got := string(p[:must(ends[1].Read(p))]); got != "hello" {
-					w.T.Errorf("got %q", got)
-				}
-			}
+			greet(w.T, a, b)
 		})
 	})
 }
 
+// greet sends a datagram in each direction.
+func greet(t *testing.T, a, b *ice.Conn) {
+	for _, ends := range [][2]*ice.Conn{{a, b}, {b, a}} {
+		must(ends[0].Write([]byte("hello")))
+		p := make([]byte, 100)
+		if got := string(p[:must(ends[1].Read(p))]); got != "hello" {
+			t.Errorf("got %q", got)
+		}
+	}
+}
+
 // newAgent returns an agent that has gathered its candidates.
-func newAgent(w *sim.World, host *sim.Host) *ice.Agent {
+func newAgent(t *testing.T, n hostNet, stunServer string) *ice.Agent {
 	agent := must(ice.NewAgentWithOptions(
-		ice.WithNet(hostNet{host: host}),
+		ice.WithNet(n),
+		ice.WithIncludeLoopback(), // for TestKernel
 		ice.WithNetworkTypes([]ice.NetworkType{ice.NetworkTypeUDP4}),
 		ice.WithMulticastDNSMode(ice.MulticastDNSModeDisabled),
-		ice.WithUrls([]*stun.URI{must(stun.ParseURI("stun:stun:3478"))}),
+		ice.WithUrls([]*stun.URI{must(stun.ParseURI("stun:" + stunServer))}),
 	))
 	gathered := make(chan struct{})
 	must(0, agent.OnCandidate(func(c ice.Candidate) {
@@ -102,7 +130,7 @@ func newAgent(w *sim.World, host *sim.Host) *ice.Agent {
 	<-gathered
 	isReflexive := func(c ice.Candidate) bool { return c.Type() == ice.CandidateTypeServerReflexive }
 	if all := must(agent.GetLocalCandidates()); !slices.ContainsFunc(all, isReflexive) {
-		w.T.Errorf("%s has no address from the STUN server: %v", host.Name(), all) // a failure to connect would prove nothing
+		t.Errorf("%v has no address from the STUN server: %v", n.addr, all) // a failure to connect would prove nothing
 	}
 	return agent
 }

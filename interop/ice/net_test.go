@@ -2,36 +2,40 @@ package ice
 
 import (
 	"net"
+	"net/netip"
 
 	"github.com/pion/transport/v5"
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/sim"
 )
 
 // A hostNet is pion's network on a host. It has the methods that ICE calls for UDP. The others panic,
 // so that none can reach the machine's network.
 type hostNet struct {
-	transport.Net // nil
-	host          *sim.Host
+	transport.Net            // nil
+	net           *api.Net   // from host.Net()
+	addr          netip.Addr // the host's address that ICE offers to the peer
 }
 
 func (n hostNet) Interfaces() ([]*transport.Interface, error) {
-	eth0 := transport.NewInterface(net.Interface{Index: 1, Name: "eth0", MTU: sim.DefaultMTU, Flags: net.FlagUp})
-	eth0.AddAddress(&net.IPAddr{IP: n.host.Addr().AsSlice()})
+	eth0 := transport.NewInterface(net.Interface{Index: 1, Name: "eth0", MTU: 1500, Flags: net.FlagUp})
+	eth0.AddAddress(&net.IPAddr{IP: n.addr.AsSlice()})
 	return []*transport.Interface{eth0}, nil
 }
 
 func (n hostNet) ListenUDP(network string, local *net.UDPAddr) (transport.UDPConn, error) {
-	c, err := n.host.Net().ListenPacket(network, local.String())
+	c, err := n.net.ListenPacket(network, local.String())
 	if err != nil {
 		return nil, err
+	}
+	if c, ok := c.(*net.UDPConn); ok { // the host uses the kernel's sockets
+		return c, nil
 	}
 	return udpConn{c.(*api.PacketConn)}, nil
 }
 
 // ResolveUDPAddr resolves a name as the host does. A dial of UDP sends nothing to the address.
 func (n hostNet) ResolveUDPAddr(network, address string) (*net.UDPAddr, error) {
-	c, err := n.host.Net().Dial(network, address)
+	c, err := n.net.Dial(network, address)
 	if err != nil {
 		return nil, err
 	}

@@ -52,7 +52,7 @@ func Open(t testing.TB, c ringtail.Config, addr string) End {
 			t.Errorf("closing host %s: %v", c.Name, err)
 		}
 	})
-	if s := host.Stats().Settle; s != "inline" {
+	if s := host.Stats().Settle; s != "inline" && c.HAL != "kernel:" {
 		t.Errorf("host %s: TCP is processed by %q, want inline: is gVisor the version that the root module pins?", c.Name, s)
 	}
 	n := host.Net()
