@@ -25,7 +25,8 @@ func TestGuides(t *testing.T) {
 	testenv.Need(t, "mount", probe.Run())
 	bin := publicDir(t)
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin,
-		"./echod", "./service", "./echo-server", "./two-interfaces", "../web-server")
+		"./echod", "./service", "./echo-server", "./two-interfaces", "../web-server",
+		"../chat", "../fast-http", "../key-value", "../line-service", "../tcp-ping-pong", "../udp-relay")
 	command := exec.Command("go", "-C", "../..", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/ringtail")
 	for _, c := range []*exec.Cmd{build, command} {
 		if out, err := c.CombinedOutput(); err != nil {
@@ -84,6 +85,22 @@ func TestGuides(t *testing.T) {
 			s.add(command[1])
 		}
 		s.run("hello 10.10.0.1", "hello 10.20.0.1", "ttl=63")
+	})
+	// Only the example gateway cannot run on the kernel's sockets, which intercept nothing.
+	t.Run("examples on kernel", func(t *testing.T) {
+		t.Parallel()
+		s := &shell{t: t, bin: bin}
+		s.add("export RINGTAIL_HAL=kernel:",
+			"ringtail serve &", // without privileges, it echoes on port 8007
+			"web-server --listen :8001 &", "curl -fsS 127.0.0.1:8001",
+			"chat --listen [::]:8002 &", "curl -fsS 127.0.0.1:8002",
+			"fast-http --listen [::]:8003 &", "curl -fsS -d hello 127.0.0.1:8003/echo | grep hello",
+			"key-value &", `printf '*1\r\n$4\r\nPING\r\n' | nc -N 127.0.0.1 6379 | grep PONG`,
+			"line-service &", "line-service --connect localhost hello | grep HELLO",
+			"tcp-ping-pong --listen [::]:8004 &", "tcp-ping-pong --connect 127.0.0.1:8004 --requests 10",
+			"udp-relay --to 127.0.0.1:8007 &",
+			"exec 3<>/dev/udp/127.0.0.1/5300; echo relayed >&3; head -n 1 <&3 | grep relayed")
+		s.run()
 	})
 	guide("troubleshoot", func(t *testing.T, s *shell) {
 		s.add(createTAP...)

@@ -15,7 +15,7 @@ func TestRecipes(t *testing.T) {
 		t.Run(d.name, func(t *testing.T) {
 			inLab(t, d.programs, func(l lab) {
 				d.prepare(l)
-				for _, test := range []func(lab, database){testPackets, testServerRestart, testClientCrash} {
+				for _, test := range []func(lab, database){testPackets, testKernelHost, testServerRestart, testClientCrash} {
 					test(l, d)
 				}
 			})
@@ -45,6 +45,16 @@ func testPackets(l lab, d database) {
 				l.Errorf("on the host %v, TLS %v: in clear are the password: %v, the value: %v", n != nil, secure, has(password), has(value))
 			}
 		}
+	}
+}
+
+// testKernelHost checks that the recipe also works on kernel:, whose connections are those of package net.
+func testKernelHost(l lab, d database) {
+	defer d.start(l)()
+	host := must(ringtail.Open(ringtail.Config{HAL: "kernel:"}))
+	defer host.Close()
+	for _, secure := range []bool{true, false} {
+		l.check(d.open(l, host.Net(), secure).call())
 	}
 }
 

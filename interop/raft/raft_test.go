@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/interop/internal/rig"
 	"github.com/ringtail-net/ringtail/sim"
 )
 
@@ -57,6 +59,26 @@ func TestRaft(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The layer that the guide links to also works outside a simulation, on the kernel's sockets.
+func TestLayerOnKernel(t *testing.T) {
+	n := rig.Open(t, ringtail.Config{HAL: "kernel:"}, "127.0.0.1/8").Host.Net()
+	ln, err := n.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	transport := raft.NewNetworkTransport(layer{ln, n}, 3, rig.MaxWait, io.Discard)
+	defer transport.Close()
+	defer transport.CloseStreams() // Close leaves the pooled connection open
+	go func() {
+		call := <-transport.Consumer()
+		call.Respond(&raft.RequestVoteResponse{Granted: true}, nil)
+	}()
+	var vote raft.RequestVoteResponse
+	if err := transport.RequestVote("self", transport.LocalAddr(), new(raft.RequestVoteRequest), &vote); err != nil || !vote.Granted {
+		t.Errorf("got %+v, %v", vote, err)
+	}
 }
 
 // A cluster records the elections of its nodes.

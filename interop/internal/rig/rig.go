@@ -100,6 +100,10 @@ type kind struct {
 // kinds are the configurations in which [Each] runs a test.
 var kinds = []kind{
 	{"kernel", false, func(t *testing.T) (server, client End) { return kernel(), kernel() }},
+	{"kernel host", false, func(t *testing.T) (server, client End) {
+		end := Open(t, ringtail.Config{HAL: "kernel:"}, "127.0.0.1/8")
+		return end, end
+	}},
 	{"loopback", false, func(t *testing.T) (server, client End) {
 		return wire(t, "", "10.0.0.1/24", "10.0.0.2/24")
 	}},
