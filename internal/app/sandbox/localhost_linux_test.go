@@ -43,6 +43,8 @@ print(socket.create_connection(("127.0.0.1", 9000)) and socket.create_connection
 		{"by each name", `$sandbox --allow localhost:8000 curl -sS localhost:8000 127.0.0.1:8000 host.ringtail.internal:8000`,
 			"at 127.0.0.1:8000;at 127.0.0.1:8000;at 127.0.0.1:8000;", 0},
 		{"IPv6", `$sandbox --allow localhost:8006 curl -sS localhost:8006 [::1]:8006`, "at [::1]:8006;at [::1]:8006;", 0},
+		{"the IPv6 address on the link", `$sandbox --allow fd72:7467:0:1::1 curl -sS [fd72:7467:0:1::1]:8006 [::1]:8006 192.0.0.127:8000`,
+			"at [::1]:8006;at [::1]:8006;", 7},
 		{"another port", `$sandbox --allow localhost:8000 curl -sS localhost:8001 host.ringtail.internal:8001`, "tcp 127.0.0.1:8001 denied", 7},
 		{"all ports", `$sandbox --allow 127.0.0.1 curl -sS localhost:8000 localhost:8001`, "at 127.0.0.1:8000;at 127.0.0.1:8001;", 0},
 		{"the command's own servers", `$sandbox --allow 127.0.0.1 --allow ::1` + ownServer, "connected", 0},

@@ -220,6 +220,8 @@ func TestRulesOpenOnlyWhatTheyName(t *testing.T) {
 		"127.0.0.1:8000":                  append([]string{udp4}, tcp4...),
 		"[::1]:8000":                      append([]string{udp6}, tcp6...),
 		"127.0.0.1":                       append([]string{udp4, otherPort}, tcp4...),
+		alias:                             append([]string{udp4, otherPort}, tcp4...),
+		"fd72:7467:0:1::1":                append([]string{udp6}, tcp6...),
 		"localhost:9 192.0.0.0/24 *:8001": nil,
 		"192.168.77.1:22":                 private,
 	} {
@@ -344,6 +346,7 @@ func TestBadFlags(t *testing.T) {
 		"--allow localhost:0 true":         "want a name",
 		"--allow 192.0.2.7:0 true":         "want a name",
 		"--allow [fe80::1%lo]:80 true":     "want a name",
+		"--allow [fd72:7467:0:1::1] true":  "want a name",
 		"--allow 127.0.0.2:80 true":        "only at 127.0.0.1 and ::1",
 		"--allow 0.0.0.0:80 true":          "only at 127.0.0.1 and ::1",
 		"-p 80 true":                       "want [ADDRESS:]PORT:GUEST_PORT",

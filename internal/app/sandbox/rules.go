@@ -87,13 +87,12 @@ func (r *rules) allow(text string) error {
 }
 
 func (r *rules) allowPrefix(prefix netip.Prefix) {
-	addr := prefix.Addr()
+	addr := resolveAlias(netip.AddrPortFrom(prefix.Addr(), 0)).Addr()
 	switch {
-	case prefix.IsSingleIP() && aliases[localhost4] == addr,
-		prefix.Bits() >= 8 && prefix.Contains(localhost4): // the prefix has only loopback addresses
+	case prefix.IsSingleIP() && aliases[addr].IsValid():
+		r.loopback = append(r.loopback, loopbackRule{addr: addr, udp: true})
+	case prefix.Bits() >= 8 && prefix.Contains(localhost4): // the prefix has only loopback addresses
 		r.loopback = append(r.loopback, loopbackRule{addr: localhost4, udp: true})
-	case prefix.IsSingleIP() && addr == localhost6:
-		r.loopback = append(r.loopback, loopbackRule{addr: localhost6, udp: true})
 	default:
 		r.prefixes = append(r.prefixes, prefix)
 	}

@@ -22,17 +22,22 @@ func parseRules(t *testing.T, values string) (r rules) {
 
 // Only a rule that names nothing but loopback addresses, or their alias, opens the machine's loopback interface.
 func TestAddressRules(t *testing.T) {
-	all := strings.Fields("127.0.0.1:22 127.0.0.1:80 [::1]:22 198.51.100.7:22 198.51.100.7:80 [2001:db8::7]:22")
+	all := strings.Fields("127.0.0.1:22 127.0.0.1:80 [::1]:22 [::1]:80 198.51.100.7:22 198.51.100.7:80 [2001:db8::7]:22")
 	for rule, open := range map[string]string{
 		"198.51.100.7":               "198.51.100.7:22 198.51.100.7:80",
 		"198.51.100.7:22":            "198.51.100.7:22",
 		"2001:db8::7":                "[2001:db8::7]:22",
 		"127.0.0.0/8":                "127.0.0.1:22 127.0.0.1:80",
-		"::1":                        "[::1]:22",
+		"::1":                        "[::1]:22 [::1]:80",
 		"::1/64":                     "",
 		gateway.LoopbackAddr:         "127.0.0.1:22 127.0.0.1:80",
 		gateway.LoopbackAddr + ":22": "127.0.0.1:22",
 		gateway.LoopbackAddr + "/24": "",
+		gateway.LoopbackAddr + "/32": "127.0.0.1:22 127.0.0.1:80",
+		"fd72:7467:0:1::1":           "[::1]:22 [::1]:80",
+		"[fd72:7467:0:1::1]:22":      "[::1]:22",
+		"fd72:7467:0:1::1/64":        "",
+		"FD72:7467:0:1:0:0:0:1/128":  "[::1]:22 [::1]:80",
 	} {
 		r := parseRules(t, rule)
 		for _, to := range all {
