@@ -40,3 +40,19 @@ func TestAllNeighborsAreProbed(t *testing.T) {
 		t.Error("the timer goes on without a neighbour")
 	}
 }
+
+// A flood of forged sources fills the maps. The replies to the latest senders must still count as
+// replies, or they would take the room of the program's own datagrams.
+func TestRecentSendersOutliveAFullMap(t *testing.T) {
+	var senders recentSenders
+	addr := func(n int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, byte(n >> 8), byte(n)}) }
+	for n := range 3 * sendersPerMap {
+		senders.add(addr(n), 0)
+		if oldest := max(n+1-sendersPerMap, 0); !senders.has(addr(oldest), 0) {
+			t.Fatalf("sender %d is forgotten after sender %d", oldest, n)
+		}
+	}
+	if senders.has(addr(sendersPerMap-1), 0) {
+		t.Errorf("more than %d senders are remembered", 2*sendersPerMap)
+	}
+}
