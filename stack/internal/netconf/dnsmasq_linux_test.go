@@ -294,6 +294,28 @@ func TestDNSMasqAdvertises(t *testing.T) {
 	ns.Run("ping", "-6", "-c", "1", "-W", testenv.PatienceSeconds, l.Addrs[0].Addr().String())
 }
 
+// TestDNSMasqOnlyDHCPv6: with a range of IPv6 addresses, dnsmasq advertises its prefix without SLAAC.
+func TestDNSMasqOnlyDHCPv6(t *testing.T) {
+	stacktest.NeedTAP(t, "dnsmasq")
+	t.Parallel()
+	ns := netlab.New(t).Namespace("a")
+	addBridge(ns)
+	dev := stacktest.OpenTAP(t, ns, "rt0")
+	ns.Run("ip", "link", "set", "rt0", "master", "br0", "up")
+	startDNSMasq(t, ns, "br0", "--enable-ra", "--dhcp-range=fd77::50,fd77::99,64,10m")
+	h, err := stack.New(stack.Config{Interfaces: []stack.Interface{{Name: "eth0", Device: dev, SLAAC: true}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.Close()
+	testenv.WaitUntil(t, "the router has advertised", func() bool { return len(advertisedOf(h).Routers) > 0 })
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := h.Ready(ctx); err == nil || !strings.Contains(err.Error(), "this network needs DHCPv6") {
+		t.Errorf("Ready: %v", err)
+	}
+}
+
 // TestDNSMasqOverload: if the options do not fit in their field, the server continues them in
 // the fields for names. The host reads all of them.
 func TestDNSMasqOverload(t *testing.T) {

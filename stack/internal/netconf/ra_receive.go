@@ -34,6 +34,10 @@ type advertised struct {
 	answered time.Time // when the first advertisement after moved arrived, or zero
 	learned  time.Time // when a router last advertised a prefix that the host did not know
 
+	// dhcpv6Router is the last router that has advertised addresses by DHCPv6 (the M flag), unless
+	// it has cleared that flag since. It only explains why the host has no address.
+	dhcpv6Router netip.Addr
+
 	solicitAt    time.Time     // when the next solicitation is due, if one is needed
 	solicitDelay time.Duration // the delay that follows the next solicitation
 
@@ -56,6 +60,11 @@ func (i *iface) handleAdvertisement(a advertisement) {
 	now := i.m.clock.Now()
 	if ra.answered.IsZero() {
 		ra.answered = now
+	}
+	if a.ManagedAddrConfFlag() {
+		ra.dhcpv6Router = a.router
+	} else if ra.dhcpv6Router == a.router {
+		ra.dhcpv6Router = netip.Addr{}
 	}
 	all := netip.PrefixFrom(netip.IPv6Unspecified(), 0)
 	ra.updateRoute(all, a.router, a.DefaultRouterPreference(), now, a.RouterLifetime())

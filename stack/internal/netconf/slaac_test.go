@@ -1,6 +1,7 @@
 package netconf_test
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -145,6 +146,76 @@ func testSLAAC(t *testing.T, cfg stack.Config) {
 	}
 	if list, _ := h.Leases(); len(list) != 0 {
 		t.Errorf("in the end: %+v", list)
+	}
+}
+
+// TestReadyExplainsRoutersWithoutSLAAC: routers advertise, but the host may form no address.
+func TestReadyExplainsRoutersWithoutSLAAC(t *testing.T) {
+	const (
+		managed     = 0x80
+		otherConfig = 0x40
+		needsDHCPv6 = "router fe80::a says that this network needs DHCPv6"
+		noSLAAC     = "a router has advertised, but no /64 prefix for SLAAC"
+	)
+	onLink := stacktest.PrefixInfo(subnet6, 0x80, 7200, 3600)
+	autonomous := stacktest.PrefixInfo(subnet6, 0xc0, 7200, 3600)
+	tooLong := stacktest.PrefixInfo(netip.PrefixFrom(subnet6.Addr(), 80), 0xc0, 7200, 3600)
+	first := func(flags byte, options []byte) []byte {
+		return stacktest.Advertisement(stacktest.RouterMAC, stacktest.RouterIP, 1800, flags, options)
+	}
+	second := func(flags byte, options []byte) []byte {
+		return stacktest.Advertisement(hal.MAC{2, 0, 0, 0, 0, 0xb}, netip.MustParseAddr("fe80::b"), 1800, flags, options)
+	}
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for name, c := range map[string]struct {
+		advertisements [][]byte
+		want           string // in the error of Ready, or empty if the host becomes ready
+	}{
+		"DHCPv6 with a prefix":           {[][]byte{first(managed, onLink)}, needsDHCPv6},
+		"DHCPv6 without a prefix":        {[][]byte{first(managed, nil)}, needsDHCPv6},
+		"DHCPv6 and SLAAC":               {[][]byte{first(managed, autonomous)}, ""},
+		"DHCPv6 only for other settings": {[][]byte{first(otherConfig, onLink)}, noSLAAC},
+		"DHCPv6 is turned off":           {[][]byte{first(managed, onLink), first(0, onLink)}, noSLAAC},
+		"a second router with SLAAC":     {[][]byte{first(managed, onLink), second(0, autonomous), first(managed, onLink)}, ""},
+		"a second router without SLAAC":  {[][]byte{first(managed, onLink), second(0, nil)}, needsDHCPv6},
+		"a prefix that is too long":      {[][]byte{first(0, tooLong)}, noSLAAC},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			h := w.open(stack.Config{}, stack.Interface{SLAAC: true})
+			for _, frame := range c.advertisements {
+				w.send(frame)
+				w.settle()
+			}
+			if err := fmt.Sprint(h.Ready(canceled)); strings.Contains(err, "DHCPv6") != (c.want == needsDHCPv6) {
+				t.Errorf("during duplicate address detection: %v", err)
+			}
+			w.pass(20 * time.Second)
+			if err := h.Ready(canceled); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+				t.Errorf("got %v, want %q", err, c.want)
+			}
+		})
+	}
+}
+
+// TestReadyForgetsDHCPv6AfterAMove: the error does not name a router of the former network.
+func TestReadyForgetsDHCPv6AfterAMove(t *testing.T) {
+	w := newWorld(t, 1)
+	p := &plug{Device: w.dev}
+	h := w.open(stack.Config{}, stack.Interface{Device: p, SLAAC: true})
+	const managed = 0x80
+	w.send(stacktest.Advertisement(hal.MAC{2, 0, 0, 0, 0, 0xb}, netip.MustParseAddr("fe80::b"), 1800, managed, nil))
+	w.pass(2 * time.Second)
+	p.out = true
+	w.pass(2 * time.Second)
+	p.out = false
+	stacktest.NewRouter(w.link())
+	w.pass(20 * time.Second)
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := h.Ready(canceled); !strings.Contains(fmt.Sprint(err), "no /64 prefix") {
+		t.Errorf("Ready: %v", err)
 	}
 }
 
