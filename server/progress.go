@@ -163,9 +163,9 @@ func (c *Conn) hasAckedAll() bool {
 
 // tcpInfo counts the completed pushes as acknowledged on a transport that lacks the option.
 func (c *Conn) tcpInfo() api.TCPInfo {
-	option, _ := c.loop.lib.Option(c.qd, api.TCPInfo{})
-	info, hasInfo := option.(api.TCPInfo)
-	if !hasInfo {
+	option, err := c.loop.lib.Option(c.qd, api.TCPInfo{})
+	info, _ := option.(api.TCPInfo)
+	if err != nil { // the type of option proves nothing, because a failed query may return its argument
 		info.BytesAcked = int64(c.tx.count)
 	}
 	return info

@@ -3,6 +3,7 @@ package server_test
 import (
 	"crypto/tls"
 	"io"
+	"net/netip"
 	"os"
 	"runtime"
 	"syscall"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/server"
 )
 
@@ -35,6 +37,42 @@ func TestSteadyDownloadIsNotIdle(t *testing.T) {
 		r.expectClose(os.ErrDeadlineExceeded)
 		if got := time.Since(begin); got < 10*time.Second || got > 12500*time.Millisecond {
 			t.Errorf("the connection was closed after %v", got)
+		}
+	})
+}
+
+// withoutTCPInfo is a transport that lacks the option, as rdma: does, and kernel: outside Linux.
+type withoutTCPInfo struct{ api.Transport }
+
+func (t withoutTCPInfo) Submit(op *api.Op) {
+	if _, ok := op.Opt.(api.TCPInfo); ok {
+		op.Err = syscall.ENOPROTOOPT
+		op.Complete()
+		return
+	}
+	t.Transport.Submit(op)
+}
+
+// Without TCPInfo, each piece of the response that the transport takes counts as progress.
+func TestSteadyDownloadIsNotIdleWithoutTCPInfo(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r := newRig(t, ringtail.Config{ReadBuffer: 16 << 10, WriteBuffer: 16 << 10})
+		lib := api.New(withoutTCPInfo{r.host.Transport()}, api.Config{})
+		t.Cleanup(func() { lib.Exit() })
+		s := &server.Server{IdleTimeout: 10 * time.Second}
+		r.prepare(s)
+		addr, err := s.Listen(lib, netip.AddrPortFrom(r.ip, 0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.addr = addr.String()
+		r.serve(s)
+
+		c, want := r.dial("big 1000000\n"), string(pattern(1_000_000))
+		const step = 25_000
+		for at := 0; at < len(want) && !t.Failed(); at += step {
+			time.Sleep(time.Second)
+			r.expect(c, want[at:at+step])
 		}
 	})
 }
