@@ -263,6 +263,11 @@ func TestOnCloseGetsWhatHasCutOffTheLastResponse(t *testing.T) {
 		r.expect(c, "a\n")
 		reset(c)
 		r.expectClose(nil)
+
+		r.dialSlow("big 200000\nquit\n") // io.EOF is no error, so the timeout is the only one
+		if err := <-r.closed; !errors.Is(err, os.ErrDeadlineExceeded) || !strings.HasPrefix(err.Error(), "server: the connection was idle") {
+			t.Errorf("OnClose got %v", err)
+		}
 	})
 }
 
