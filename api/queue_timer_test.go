@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"runtime"
 	"sync"
 	"syscall"
@@ -137,6 +138,32 @@ func TestGracefulCloseEndsEarly(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A graceful close reads while its push is pending. It must not add a second read when the push
+// completes, which would double the host's count of waiting operations.
+func TestGracefulCloseHasOneRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hosts := hostsOnWire(t, []string{"10.0.0.1/24"}, []string{"10.0.0.2/24"})
+		r := rig{t, api.New(hosts[0], api.Config{}), api.New(hosts[1], api.Config{}), netip.MustParseAddr("10.0.0.1")}
+		defer r.server.Exit()
+		defer r.client.Exit()
+		qd, client := r.pair()
+		must1(r.server.Push(qd, api.SGAOf(make([]byte, 16<<20))))
+		closing := must1(r.server.GracefulClose(qd, time.Hour))
+		for isEOF := false; !isEOF; {
+			c := wait(t, r.client, must1(r.client.Pop(client)))
+			must(c.Err)
+			c.SGA.Free()
+			isEOF = c.EOF
+		}
+		synctest.Wait()
+		if n := hosts[0].Stats().Waiting; n != 1 {
+			t.Errorf("%d ops wait for the client's EOF", n)
+		}
+		must(r.client.Close(client))
+		must(wait(t, r.server, closing).Err)
+	})
 }
 
 // A program that has chosen a reset does not wait for the push.
