@@ -233,7 +233,6 @@ func (c *Conn) endRecovery(seg *Segment, isDuplicate bool, now int64) {
 		return
 	}
 	r.state = open
-	s.countInFlight()
 	s.control.Changed(&s.path, congestion.Recovered, now)
 }
 
