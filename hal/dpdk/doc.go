@@ -52,6 +52,11 @@
 // A server with more may receive duplicates, because DPDK silently maps its extra queues onto the
 // first ring.
 //
+// The memif client provides the buffers of both directions. DPDK corrupts packets unless each buffer
+// holds a whole one, which is 1,514 bytes at the default MTU and 4 more with vlan=. Open rejects a
+// client with a smaller bsize=, or with zero-copy=yes and a smaller room=. If the client is another
+// program, check its buffer size yourself.
+//
 // A vhost-user server must start first, and keeps running when a client disconnects. If the server
 // exits, the client's port fails within 0.2 s and must be reopened. The reversed roles are
 // rejected.

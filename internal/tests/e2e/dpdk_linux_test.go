@@ -42,6 +42,8 @@ func TestBadDPDK(t *testing.T) {
 			"net_nosuch0":                           "its driver is not installed (apt-get install librte-net-nosuch",
 			"0000:ff:1f.7":                          "dpdk-devbind.py --status",
 			"net_memif0?role=server&socket=/no/way": "/no/way",
+
+			"net_memif0?zero-copy=yes&eal=--single-file-segments&room=1513&huge=off&socket=" + nowhere: "room=1513 must be 1514 or more",
 		} {
 			cmd := exec.Command(binary, "serve", "--addr", "10.1.1.1/24", "--hal", "dpdk:"+spec)
 			var stderr bytes.Buffer
