@@ -107,7 +107,7 @@ func newDevice(name string, f *file) *device {
 	}, closer(d.stop), "tx-no-peer")
 	d.setMTU(cmp.Or(f.mtu, wg.DefaultMTU))
 	d.path.routes = openRouteTable()
-	sockets := bind{conn.NewDefaultBind(), d.in, d.out, &d.path, &d.endpoints}
+	sockets := bind{&familySockets{Bind: conn.NewDefaultBind()}, d.in, d.out, &d.path, &d.endpoints}
 	d.tunnel = wg.NewDevice(packets{d}, sockets, &wg.Logger{Verbosef: d.debugf, Errorf: d.warnf})
 	return d
 }
