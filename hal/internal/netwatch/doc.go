@@ -1,5 +1,6 @@
 // Package netwatch follows the network configuration of the Linux kernel through rtnetlink(7), for
-// drivers that share an interface with the kernel. It needs no capability.
+// drivers that share an interface with the kernel. Only the interface's IPv6 MTU needs a capability,
+// CAP_NET_RAW, which those drivers need anyway.
 //
 // A [NetworkWatch] keeps a current copy of the addresses and permanent neighbours of one interface.
 // It copies no routes, but asks the kernel about each client:

@@ -11,7 +11,7 @@ import (
 )
 
 // readNetwork returns the kernel's configuration as it concerns the interface with an index.
-func readNetwork(c *conn, index int) (*sharedaddr.Network, error) {
+func readNetwork(c *conn, index int, mtu6 ipv6MTU) (*sharedaddr.Network, error) {
 	addrs, err := dump(c, unix.RTM_GETADDR, make([]byte, unix.SizeofIfAddrmsg), parseAddr)
 	if err != nil {
 		return nil, fmt.Errorf("addresses: %w", err)
@@ -30,6 +30,11 @@ func readNetwork(c *conn, index int) (*sharedaddr.Network, error) {
 	slices.SortFunc(neighbours, func(a, b sharedaddr.Neighbour) int { return a.Addr.Compare(b.Addr) })
 
 	b := networkBuilder{index: index, network: &sharedaddr.Network{Neighbours: neighbours}}
+	if slices.ContainsFunc(addrs, func(a kernelAddr) bool { return a.index == index && a.prefix.Addr().Is6() }) {
+		if _, err := mtu6.read(); err != nil {
+			b.addProblem("the interface's IPv6 MTU cannot be read (%v); if it is below the link's MTU, set --mtu", err)
+		}
+	}
 	b.addAddrs(addrs, routes)
 	return b.network, nil
 }
@@ -91,12 +96,12 @@ func (b *networkBuilder) addAddrs(addrs []kernelAddr, routes []route) {
 // maxProblems limits Network.Problems, because thousands of routes may have the same problem.
 const maxProblems = 8
 
-func (b *networkBuilder) addProblem(format string, to netip.Prefix) {
+func (b *networkBuilder) addProblem(format string, args ...any) {
 	n := b.network
 	if len(n.Problems) >= maxProblems {
 		return
 	}
-	if problem := fmt.Sprintf(format, to); !slices.Contains(n.Problems, problem) {
+	if problem := fmt.Sprintf(format, args...); !slices.Contains(n.Problems, problem) {
 		n.Problems = append(n.Problems, problem)
 	}
 }

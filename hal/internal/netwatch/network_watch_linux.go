@@ -13,8 +13,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
-// A NetworkWatch follows the kernel's configuration for one interface. It needs no capability, and
-// its methods are safe for concurrent use.
+// A NetworkWatch follows the kernel's configuration for one interface. Its methods are safe for
+// concurrent use.
 //
 // A notification only makes the watch read the addresses and neighbours again, or marks the answers
 // of Routes as stale. Notifications can be lost, and the kernel sends none for the IPv4 routes that
@@ -82,7 +82,7 @@ func WatchNetwork(index int, checksSources bool) (*NetworkWatch, error) {
 		changed:       make(chan struct{}, 1),
 		closed:        make(chan struct{}),
 	}
-	network, err := readNetwork(c, index)
+	network, err := readNetwork(c, index, routes.mtu6)
 	if err != nil {
 		w.Close()
 		return nil, fmt.Errorf("netlink: the kernel's %w", err)
@@ -198,7 +198,7 @@ func (w *NetworkWatch) refresh() {
 		}
 
 		begin := time.Now()
-		network, err := readNetwork(w.conn, w.index)
+		network, err := readNetwork(w.conn, w.index, w.routes.mtu6)
 		pause = min(max(settleTime, pauseFactor*time.Since(begin)), recheckTime)
 		if err != nil {
 			network = withFailure(w.current.Load(), err)

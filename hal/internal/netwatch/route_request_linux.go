@@ -79,6 +79,9 @@ func (r *routes) pathOf(c sharedaddr.Client, back route) sharedaddr.Path {
 		return byKernel("the gateway " + back.via.String() + " does not answer ARP or NDP")
 	}
 	path := sharedaddr.Path{Way: sharedaddr.ByHost, Via: back.via, MTU: back.mtu}
+	if c.Peer.Is6() && path.MTU == 0 {
+		path.MTU, _ = r.mtu6.read() // readNetwork reports a failure
+	}
 	if c.Port.At.Addr().IsUnspecified() {
 		path.Src = back.src
 	}

@@ -14,6 +14,7 @@ import (
 type routes struct {
 	index         int
 	checksSources bool // see WatchNetwork
+	mtu6          ipv6MTU
 	began         time.Time
 	changed       atomic.Int64 // when the kernel's configuration last changed, as a time of now
 	settled       *time.Timer  // see configChanged
@@ -28,8 +29,8 @@ type routes struct {
 
 const (
 	// maxAge is the age at which an answer is stale. It bounds the effect of the changes that the
-	// kernel does not announce, such as a redirect. Use renews an answer from renewalAge on, so that
-	// the answer about an active client does not become stale.
+	// kernel does not announce, such as a redirect or a new IPv6 MTU. Use renews an answer from
+	// renewalAge on, so that the answer about an active client does not become stale.
 	maxAge     = 5 * time.Second
 	renewalAge = 4 * time.Second
 
@@ -50,6 +51,7 @@ func newRoutes(index int, checksSources bool) (*routes, error) {
 	r := &routes{
 		index:         index,
 		checksSources: checksSources,
+		mtu6:          openIPv6MTU(index),
 		began:         time.Now(),
 		background:    make(chan sharedaddr.Client, maxBackground),
 		conn:          c,
@@ -66,6 +68,7 @@ func (r *routes) close() {
 	defer r.mu.Unlock()
 	r.conn.close()
 	r.conn = nil
+	r.mtu6.close()
 	r.settled.Stop()
 	r.gateways.close()
 }

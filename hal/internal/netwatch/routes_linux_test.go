@@ -45,7 +45,7 @@ func describe(p sharedaddr.Path) string {
 	if p.Src.IsValid() {
 		text += " src " + p.Src.String()
 	}
-	if p.MTU != 0 {
+	if p.MTU != 0 && p.MTU != 1500 { // the MTU of the link is no limit
 		text += fmt.Sprint(" mtu ", p.MTU)
 	}
 	return text
@@ -142,6 +142,58 @@ func TestRoutes(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestRoutesUseIPv6MTU: the sysctl applies where the kernel applies it, whatever happens to the interface.
+func TestRoutesUseIPv6MTU(t *testing.T) {
+	m := newMachine(t)
+	m.ip(subnets + `route add fd00::8 dev eth0 mtu 1450
+		route add fd00::9 dev eth0 advmss 1400`)
+	m.ns.WaitForIPv6()
+	r := m.watch(false).routes
+	check := func(want map[string]string) {
+		t.Helper()
+		r.invalidate() // in place of waiting for maxAge
+		for text, want := range want {
+			path, err := r.Find(client(text))
+			if got := describe(path); err != nil || got != want {
+				t.Errorf("%s: %q, %v, want %q", text, got, err, want)
+			}
+		}
+	}
+	m.ns.Run("sysctl", "-qw", "net.ipv6.conf.eth0.mtu=1400", "net.ipv6.conf.eth1.mtu=1300")
+	check(map[string]string{
+		"fd00::7":  "host mtu 1400",
+		"fe80::7":  "host mtu 1400",
+		"fd00::8":  "host mtu 1450",
+		"fd00::9":  "host mtu 1400",
+		"10.0.0.7": "host",
+	})
+	m.ns.Run("sysctl", "-qw", "net.ipv6.conf.eth0.mtu=1500")
+	check(map[string]string{"fd00::7": "host", "fd00::9": "host mtu 1460"})
+
+	m.ip(`link set eth0 down
+		link set eth0 name wan
+		link set wan up
+		addr add fd00::2/64 dev wan nodad`)
+	m.ns.WaitForIPv6()
+	m.ns.Run("sysctl", "-qw", "net.ipv6.conf.wan.mtu=1350")
+	check(map[string]string{"fd00::7": "host mtu 1350"})
+}
+
+// TestUnknownIPv6MTUIsReported: the host still serves the clients, with the MTU of the link.
+func TestUnknownIPv6MTUIsReported(t *testing.T) {
+	m := newMachine(t)
+	m.ip(subnets)
+	m.ns.WaitForIPv6()
+	m.ip("route del multicast ff00::/8 dev eth0 table local")
+	w := m.watch(false)
+	if problems := fmt.Sprint(w.current.Load().Problems); !strings.Contains(problems, "IPv6 MTU cannot be read") {
+		t.Errorf("the problems are %s", problems)
+	}
+	if path, err := w.Routes().Find(client("fd00::7")); err != nil || describe(path) != "host" {
+		t.Errorf("%q, %v", describe(path), err)
 	}
 }
 

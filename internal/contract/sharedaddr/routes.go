@@ -33,7 +33,7 @@ type Path struct {
 	Way    Way
 	Via    netip.Addr // with ByHost: the gateway, or the zero Addr if the client is on the link
 	Src    netip.Addr // with ByHost: the kernel's choice, if the port's address is unspecified
-	MTU    int        // with ByHost: in bytes, or zero if the route has none of its own; for TCP it includes advmss
+	MTU    int        // with ByHost: in bytes, or zero for the MTU of the link; for TCP it includes advmss
 	Reason string     // with Refused and ByKernel: a clause for the log, such as "the route back leaves by eth1"
 
 	// Stale is true if the answer is old, or if the kernel's configuration has changed since. Such a
