@@ -146,11 +146,17 @@ func (p *pod) dial(network, to string) net.Conn {
 // dialFrom connects from an address of the node to the pod.
 func (p *pod) dialFrom(network, from, to string) (c net.Conn) {
 	p.t.Helper()
-	d := net.Dialer{Timeout: testenv.Patience, LocalAddr: &net.UDPAddr{IP: net.ParseIP(from)}}
+	at, zone := netip.MustParseAddrPort(to), ""
+	if at.Addr().Is6() && at.Addr().IsLinkLocalUnicast() {
+		// The zone is an index, because package net caches the names of one namespace only.
+		zone, _, _ = strings.Cut(p.node.Run("ip", "-o", "link", "show", "pod"), ":")
+		to = netip.AddrPortFrom(at.Addr().WithZone(zone), at.Port()).String()
+	}
+	d := net.Dialer{Timeout: testenv.Patience, LocalAddr: &net.UDPAddr{IP: net.ParseIP(from), Zone: zone}}
 	if network == "tcp" {
-		d.LocalAddr = &net.TCPAddr{IP: net.ParseIP(from)}
+		d.LocalAddr = &net.TCPAddr{IP: net.ParseIP(from), Zone: zone}
 		// The host has no gate here, which would ask about a client before the host gets its SYN.
-		client := sharedaddr.Client{Port: sharedaddr.Port{Proto: 6, At: netip.MustParseAddrPort(to)}, Peer: netip.MustParseAddr(from)}
+		client := sharedaddr.Client{Port: sharedaddr.Port{Proto: 6, At: at}, Peer: netip.MustParseAddr(from)}
 		if _, err := p.routes.Find(client); err != nil {
 			p.t.Fatal(err)
 		}
@@ -258,6 +264,52 @@ func TestSharingHostFollowsKernel(t *testing.T) {
 			testenv.WaitUntil(t, "the host has the new MTU", func() bool { return h.Stats().Interfaces[0].MTU == 1280 })
 			echoAll(1000)
 		})
+	}
+}
+
+// TestSharingHostFollowsIPv6MTU: the kernel's MTU for IPv6 is below the MTU of the link, and falls
+// further while connections are open. The node would accept longer packets, but counts them.
+func TestSharingHostFollowsIPv6MTU(t *testing.T) {
+	for _, driver := range []string{"packet", "afxdp"} {
+		for _, ends := range [][2]string{{"2001:db8::1", "[fd44::2]:7"}, {"fe80::1", "[fe80::2]:7"}} {
+			t.Run(driver+"/"+ends[0], func(t *testing.T) {
+				p := newPod(t)
+				testenv.Programs(t, "packet", "nft")
+				p.likeAmazon()
+				p.ip(p.ns, "addr add fe80::2/64 dev eth0 nodad")
+				p.ip(p.node, "addr add fe80::1/64 dev pod nodad")
+				p.ns.Run("ethtool", "-K", "eth0", "tso", "off", "gso", "off", "tx-udp-segmentation", "off")
+				p.ns.Run("sysctl", "-qw", "net.ipv6.conf.eth0.mtu=1400")
+				p.serve(driver)
+				conns := map[net.Conn]int{} // with the size of their echoes
+				stream := p.dialFrom("tcp", ends[0], ends[1])
+				conns[stream] = 64 << 10
+				if driver == "afxdp" {
+					conns[p.dialFrom("udp", ends[0], ends[1])] = 1440
+				}
+				staysWithin := func(mtu int) bool {
+					p.node.Run("nft", fmt.Sprintf(`flush ruleset; table ip6 t {
+						chain c { type filter hook prerouting priority raw; ip6 length > %d counter; }; }`, mtu-40))
+					for c, size := range conns {
+						p.echo(c, size)
+					}
+					return strings.Contains(p.node.Run("nft", "list ruleset"), "packets 0 ")
+				}
+				if !staysWithin(1400) {
+					t.Error("the host has sent packets of more than 1,400 bytes")
+				}
+				var mss int
+				raw, _ := stream.(*net.TCPConn).SyscallConn()
+				raw.Control(func(fd uintptr) { mss, _ = unix.GetsockoptInt(int(fd), unix.SOL_TCP, unix.TCP_MAXSEG) })
+				if want := 1400 - 40 - 20 - 12; mss != want { // 12 bytes are timestamps
+					t.Fatalf("the client's MSS is %d, want %d", mss, want)
+				}
+
+				p.ns.Run("sysctl", "-qw", "net.ipv6.conf.eth0.mtu=1300")
+				p.ip(p.ns, "route add 198.51.100.1 dev eth0") // any change saves the wait until the answers are old
+				testenv.WaitUntil(t, "the host keeps to the new MTU", func() bool { return staysWithin(1300) })
+			})
+		}
 	}
 }
 
