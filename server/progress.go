@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"syscall"
@@ -161,11 +162,12 @@ func (c *Conn) hasAckedAll() bool {
 	return int32(uint32(c.tcpInfo().BytesAcked)-sent) >= 0
 }
 
-// tcpInfo counts the completed pushes as acknowledged on a transport that lacks the option.
+// tcpInfo counts the completed pushes as acknowledged on a transport that lacks the option. After
+// any other error, as from a closed host, no byte counts as acknowledged.
 func (c *Conn) tcpInfo() api.TCPInfo {
 	option, err := c.loop.lib.Option(c.qd, api.TCPInfo{})
 	info, _ := option.(api.TCPInfo)
-	if err != nil { // the type of option proves nothing, because a failed query may return its argument
+	if errors.Is(err, syscall.ENOPROTOOPT) {
 		info.BytesAcked = int64(c.tx.count)
 	}
 	return info

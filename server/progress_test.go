@@ -3,9 +3,11 @@ package server_test
 import (
 	"crypto/tls"
 	"io"
+	"net"
 	"net/netip"
 	"os"
 	"runtime"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -41,32 +43,56 @@ func TestSteadyDownloadIsNotIdle(t *testing.T) {
 	})
 }
 
-// withoutTCPInfo is a transport that lacks the option, as rdma: does, and kernel: outside Linux.
-type withoutTCPInfo struct{ api.Transport }
+// failingTCPInfo is a transport whose queries for the option fail once err is set.
+type failingTCPInfo struct {
+	api.Transport
+	err atomic.Value
+}
 
-func (t withoutTCPInfo) Submit(op *api.Op) {
-	if _, ok := op.Opt.(api.TCPInfo); ok {
-		op.Err = syscall.ENOPROTOOPT
+func (t *failingTCPInfo) Submit(op *api.Op) {
+	err, _ := t.err.Load().(error)
+	if _, ok := op.Opt.(api.TCPInfo); ok && err != nil {
+		op.Err = err
 		op.Complete()
 		return
 	}
 	t.Transport.Submit(op)
 }
 
-// Without TCPInfo, each piece of the response that the transport takes counts as progress.
+func startWithFailingTCPInfo(t *testing.T, s *server.Server, cfg ringtail.Config) (*rig, *failingTCPInfo) {
+	r := newRig(t, cfg)
+	transport := &failingTCPInfo{Transport: r.host.Transport()}
+	lib := api.New(transport, api.Config{})
+	t.Cleanup(func() { lib.Exit() })
+	r.prepare(s)
+	addr, err := s.Listen(lib, netip.AddrPortFrom(r.ip, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.addr = addr.String()
+	r.serve(s)
+	return r, transport
+}
+
+// A query that fails, as on a closed host, does not prove that the last response has arrived.
+func TestFailedQueryAcknowledgesNothing(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		r, transport := startWithFailingTCPInfo(t, &server.Server{}, tailConfig)
+		c := r.dialSlow("big 200000\nquit\n")
+		time.Sleep(2500 * time.Millisecond) // a sweep finds that the response is still on its way
+		transport.err.Store(net.ErrClosed)
+		reset(c)
+		r.expectClose(syscall.ECONNRESET)
+	})
+}
+
+// Without TCPInfo, as on rdma: and on kernel: outside Linux, each piece of the response that the
+// transport takes counts as progress.
 func TestSteadyDownloadIsNotIdleWithoutTCPInfo(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		r := newRig(t, ringtail.Config{ReadBuffer: 16 << 10, WriteBuffer: 16 << 10})
-		lib := api.New(withoutTCPInfo{r.host.Transport()}, api.Config{})
-		t.Cleanup(func() { lib.Exit() })
 		s := &server.Server{IdleTimeout: 10 * time.Second}
-		r.prepare(s)
-		addr, err := s.Listen(lib, netip.AddrPortFrom(r.ip, 0))
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.addr = addr.String()
-		r.serve(s)
+		r, transport := startWithFailingTCPInfo(t, s, ringtail.Config{ReadBuffer: 16 << 10, WriteBuffer: 16 << 10})
+		transport.err.Store(syscall.ENOPROTOOPT)
 
 		c, want := r.dial("big 1000000\n"), string(pattern(1_000_000))
 		const step = 25_000
