@@ -119,6 +119,14 @@ func (c *conn) interfaceName(index int) string {
 	return request.Name()
 }
 
+// isRunning reports whether an interface exists, is up and has a carrier.
+func (c *conn) isRunning(index int) bool {
+	var request unix.Ifreq
+	request.SetUint32(uint32(index))
+	return unix.IoctlIfreq(c.fd, unix.SIOCGIFNAME, &request) == nil &&
+		unix.IoctlIfreq(c.fd, unix.SIOCGIFFLAGS, &request) == nil && request.Uint16()&unix.IFF_RUNNING != 0
+}
+
 // familyOf returns AF_INET or AF_INET6.
 func familyOf(a netip.Addr) byte {
 	if a.Is4() {

@@ -31,7 +31,8 @@ func readNetwork(c *conn, index int, mtu6 ipv6MTU) (*sharedaddr.Network, error) 
 
 	b := networkBuilder{index: index, network: &sharedaddr.Network{Neighbours: neighbours}}
 	if slices.ContainsFunc(addrs, func(a kernelAddr) bool { return a.index == index && a.prefix.Addr().Is6() }) {
-		if _, err := mtu6.read(); err != nil {
+		// A link that is down may keep its addresses but not its routes, and then has no clients.
+		if _, err := mtu6.read(); err != nil && c.isRunning(index) {
 			b.addProblem("the interface's IPv6 MTU cannot be read (%v); if it is below the link's MTU, set --mtu", err)
 		}
 	}

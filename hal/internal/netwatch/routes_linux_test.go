@@ -197,6 +197,25 @@ func TestUnknownIPv6MTUIsReported(t *testing.T) {
 	}
 }
 
+// TestLinkThatIsDownNeedsNoIPv6MTU: it keeps an address, but has no route by which to read the MTU.
+func TestLinkThatIsDownNeedsNoIPv6MTU(t *testing.T) {
+	for sysctl, link := range map[string]string{"keep_addr_on_down": "eth0", "ignore_routes_with_linkdown": "eth1"} {
+		t.Run(sysctl, func(t *testing.T) {
+			m := newMachine(t)
+			m.ns.Run("sysctl", "-qw", "net.ipv6.conf.eth0."+sysctl+"=1")
+			m.ip(subnets)
+			m.ns.WaitForIPv6()
+			m.ip("link set " + link + " down")
+			testenv.WaitUntil(t, "the kernel has noticed", func() bool {
+				return !strings.Contains(m.ns.Run("ip", "link", "show", "eth0"), "state UP")
+			})
+			if n := m.watch(false).current.Load(); len(n.Problems) > 0 {
+				t.Errorf("the problems are %s", n.Problems)
+			}
+		})
+	}
+}
+
 // TestRoutesFollowChanges: Use alone keeps an answer current.
 func TestRoutesFollowChanges(t *testing.T) {
 	m := newMachine(t)
