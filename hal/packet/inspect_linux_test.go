@@ -2,12 +2,16 @@ package packet
 
 import (
 	"errors"
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
@@ -123,4 +127,36 @@ func TestWarnsOfXPS(t *testing.T) {
 	netiftest.Shell(ours, remedy)
 	check("packet:nic0", "")
 	check("packet:upper0", "")
+}
+
+// In the child process, /sys shows an interface of another namespace with the same name, index and MAC address.
+func TestXPSCheckIgnoresAClone(t *testing.T) {
+	const variable = "RINGTAIL_TEST_XPS_NAMESPACE"
+	if path := os.Getenv(variable); path != "" {
+		var order hal.Fact
+		err := netlab.DoIn(path, func() error {
+			link, err := netlink.LinkByName("nic0")
+			if err == nil {
+				order = afpacket.CheckOrder(link.Attrs())
+			}
+			return err
+		})
+		if order.Value != "not kept (XPS)" {
+			t.Errorf("got %+v, %v, want a warning of XPS", order, err)
+		}
+		return
+	}
+	if mode, _ := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); mode > 0 {
+		t.Skip("under a seccomp filter, the check trusts such a clone")
+	}
+	_, ours, clone := hosts(t)
+	for _, ns := range []*netlab.Namespace{ours, clone} {
+		netiftest.Shell(ns, "ip link add nic0 index 50 address 02:00:00:00:00:01 numtxqueues 2 numrxqueues 2 type veth peer name far0")
+	}
+	netiftest.EnableXPS(t, ours, "nic0")
+	child := exec.Command("ip", "netns", "exec", clone.Name(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), variable+"="+ours.Path())
+	if out, err := child.CombinedOutput(); err != nil {
+		t.Errorf("%v:\n%s", err, out)
+	}
 }

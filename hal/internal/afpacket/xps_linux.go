@@ -50,9 +50,10 @@ func findXPS(link *netlink.LinkAttrs) (string, error) {
 		return "", fmt.Errorf("CPU affinity: %w", err)
 	}
 	interfaces := "/sys/class/net"
-	// A seccomp filter such as systemd's @system-service kills the process for trying to mount, so
-	// try only if a mount is needed and can succeed.
-	if !shows(interfaces, link) && netif.Missing("CAP_SYS_ADMIN") == nil {
+	// Only a fresh mount tells an interface from its exact clone in another namespace. But a seccomp
+	// filter such as systemd's @system-service kills the process for trying, so under a filter the
+	// mount is the last resort.
+	if netif.Missing("CAP_SYS_ADMIN") == nil && (!hasSeccompFilter() || !shows(interfaces, link)) {
 		if fd, err := mountSysfs(); err == nil {
 			defer unix.Close(fd)
 			interfaces = fmt.Sprintf("/proc/self/fd/%d/class/net", fd)
@@ -77,6 +78,11 @@ func findXPS(link *netlink.LinkAttrs) (string, error) {
 		}
 	}
 	return "", nil
+}
+
+func hasSeccompFilter() bool {
+	mode, _ := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0) // it fails if the kernel has no seccomp
+	return mode > 0
 }
 
 // shows reports whether a directory of sysfs has link, rather than a namesake in another network
