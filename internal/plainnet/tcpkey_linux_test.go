@@ -2,6 +2,7 @@ package plainnet
 
 import (
 	"encoding/binary"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -69,7 +70,7 @@ func aoRemoval(peers string, bits, sendID, recvID byte) keyOption {
 func aoInfo(flags byte) keyOption { return keyOption{40, make([]byte, 48)}.with(0, flags) }
 
 func TestKeysCoverThePeersThatTheyDoOnLinux(t *testing.T) {
-	const all = "10.0.0.7 10.0.0.8 10.0.1.7 fd00::7 fd00:1::7 fe80::7%eth0"
+	const all = "10.0.0.7 10.0.0.8 10.0.1.7 fd00::7 fd00::8 fd00:1::7 fe80::7%eth0"
 	one := md5Key("10.0.0.7", "secret")
 	inVRF := func(o keyOption) keyOption {
 		return keyOption{unix.TCP_MD5SIG_EXT, o.value}.with(128, unix.TCP_MD5SIG_FLAG_IFINDEX).with(132, 5)
@@ -85,21 +86,27 @@ func TestKeysCoverThePeersThatTheyDoOnLinux(t *testing.T) {
 		{"IPv4-mapped", []keyOption{md5Key("::ffff:10.0.0.7", "secret")}, "10.0.0.7"},
 		{"prefix", []keyOption{md5PrefixKey("10.0.0.9", 24, "secret")}, "10.0.0.7 10.0.0.8"},
 		{"IPv4-mapped prefix", []keyOption{md5PrefixKey("::ffff:10.0.0.0", 24, "secret")}, "10.0.0.7 10.0.0.8"},
-		{"all of IPv6", []keyOption{md5PrefixKey("::", 0, "secret")}, "fd00::7 fd00:1::7 fe80::7%eth0"},
+		{"all of IPv6", []keyOption{md5PrefixKey("::", 0, "secret")}, "fd00::7 fd00::8 fd00:1::7 fe80::7%eth0"},
 		{"no flag for a prefix", []keyOption{{unix.TCP_MD5SIG_EXT, one.value}}, "10.0.0.7"},
 		{"flag of the old option", []keyOption{one.with(128, unix.TCP_MD5SIG_FLAG_PREFIX)}, "10.0.0.7"},
 		{"changed, then removed", []keyOption{one, md5Key("10.0.0.7", "new"), md5Key("10.0.0.7", "")}, ""},
 		{"removed within a prefix", []keyOption{one, md5PrefixKey("10.0.0.0", 24, "secret"), md5Key("10.0.0.7", "")}, "10.0.0.7 10.0.0.8"},
 		{"removed from a VRF", []keyOption{one, inVRF(one), inVRF(md5Key("10.0.0.7", ""))}, "10.0.0.7"},
+		{"interface without its flag", []keyOption{one, inVRF(md5Key("10.0.0.7", "")).with(128, 0)}, ""},
+		{"interface of the old option", []keyOption{one, {unix.TCP_MD5SIG, inVRF(md5Key("10.0.0.7", "")).value}}, ""},
+		{"secret of one byte", []keyOption{md5Key("10.0.0.7", "s")}, "10.0.0.7"},
 		{"short removal", []keyOption{one, {unix.TCP_MD5SIG, one.value[:16]}}, "10.0.0.7"},
 
-		{"AO", []keyOption{aoKey("10.0.0.7", 32, 1, 1), aoKey("fd00::", 64, 1, 1)}, "10.0.0.7 fd00::7"},
+		{"AO", []keyOption{aoKey("10.0.0.7", 32, 1, 1), aoKey("fd00::", 64, 1, 1)}, "10.0.0.7 fd00::7 fd00::8"},
 		{"AO removed", []keyOption{aoKey("10.0.0.0", 24, 1, 2), aoRemoval("10.0.0.0", 24, 1, 2)}, ""},
 		{"AO with another SendID", []keyOption{aoKey("10.0.0.7", 32, 1, 1), aoRemoval("10.0.0.7", 32, 2, 1)}, "10.0.0.7"},
 		{"AO with another RecvID", []keyOption{aoKey("10.0.0.7", 32, 1, 1), aoRemoval("10.0.0.7", 32, 1, 2)}, "10.0.0.7"},
 		{"AO removed from a VRF", []keyOption{aoKey("10.0.0.7", 32, 1, 1), aoRemoval("10.0.0.7", 32, 1, 1).with(128, 5)}, "10.0.0.7"},
 		{"MD5 replaced by AO", []keyOption{one, aoKey("10.0.0.7", 32, 0, 0), md5Key("10.0.0.7", "")}, "10.0.0.7"},
 		{"AO without an address", []keyOption{{38, make([]byte, 288)}}, ""},
+		{"short AO key", []keyOption{{38, aoKey("10.0.0.7", 32, 1, 1).value[:16]}}, ""},
+		{"short AO removal", []keyOption{aoKey("10.0.0.7", 32, 0, 0), {39, aoRemoval("10.0.0.7", 32, 0, 0).value[:139]}}, "10.0.0.7"},
+		{"short AO flags", []keyOption{aoInfo(4), {40, nil}}, all},
 		{"ao_required", []keyOption{aoInfo(4)}, all},
 		{"ao_required is cleared", []keyOption{one, aoInfo(4), aoInfo(0)}, "10.0.0.7"},
 		{"other flags of AO", []keyOption{aoInfo(0x1b)}, ""},
@@ -112,7 +119,7 @@ func TestKeysCoverThePeersThatTheyDoOnLinux(t *testing.T) {
 			for _, o := range test.options {
 				o.setOn(s)
 			}
-			if err := s.Open(t.Context()); err == errPeerHasKey {
+			if err := s.Open(t.Context()); errors.Is(err, unix.EKEYREJECTED) {
 				refused = append(refused, peer)
 			} else {
 				wantError(t, "Open", err, errNoDevice)
@@ -136,6 +143,26 @@ func TestOtherLevelsHaveNoKeys(t *testing.T) {
 	wantError(t, "Open", s.Open(t.Context()), errNoDevice)
 }
 
+func TestKeysFailOnlyTCPDials(t *testing.T) {
+	h := hostWithoutDevice()
+	recordWarnings(h)
+	for name, s := range map[string]*socket{
+		"a listener": newSocket(h, "tcp", "10.0.0.1:179", ""),
+		"a UDP dial": newSocket(h, "udp", "", "10.0.0.7:179"),
+	} {
+		aoInfo(4).setOn(s)
+		wantError(t, name, s.Open(t.Context()), errNoDevice)
+	}
+}
+
+func TestRemovingAnAOKeySucceeds(t *testing.T) {
+	h := hostWithoutDevice()
+	recordWarnings(h)
+	s := newSocket(h, "tcp", "", "10.0.0.7:179")
+	wantError(t, "adding", aoKey("10.0.0.7", 32, 1, 1).setOn(s), unix.ENOPROTOOPT)
+	wantError(t, "removing", aoRemoval("10.0.0.7", 32, 1, 1).setOn(s), nil)
+}
+
 // dialFrom connects an address of the host to port 179, and sends that address.
 func dialFrom(t *testing.T, h *Host, ip string) *socket {
 	s := open(t, newSocket(h, "tcp", ip+":0", "10.0.0.1:179"))
@@ -155,10 +182,13 @@ func TestListenerResetsThePeersThatHaveAKey(t *testing.T) {
 			early := dialFrom(t, h, "10.0.0.2")
 			wantError(t, "Setsockopt", md5Key("10.0.0.2", "secret").setOn(listener), unix.ENOPROTOOPT)
 			late := dialFrom(t, h, "10.0.0.2")
+			// Unread bytes would turn even an orderly close into a reset, so this peer sends none.
+			silent := open(t, newSocket(h, "tcp", "10.0.0.2:0", "10.0.0.1:179"))
 			dialFrom(t, h, "10.0.0.1")
 			wantRead(t, must(listener.Accept()).(*socket), "10.0.0.1")
 			wantError(t, "a read of the early peer", receive(early), unix.ECONNRESET)
 			wantError(t, "a read of the late peer", receive(late), unix.ECONNRESET)
+			wantError(t, "a read of the silent peer", receive(silent), unix.ECONNRESET)
 
 			md5Key("10.0.0.2", "").setOn(listener)
 			dialFrom(t, h, "10.0.0.2")
@@ -171,7 +201,9 @@ func TestKeyResetsAnOpenConnection(t *testing.T) {
 	key := md5Key("10.0.0.1", "secret")
 	inBubble(t, "with a pending read", func(t *testing.T, h *Host) {
 		recordWarnings(h)
-		client, server := connect(t, h, "tcp")
+		listener := listen(t, h, "tcp", "10.0.0.2:179")
+		client := open(t, newSocket(h, "tcp", "10.0.0.1:0", "10.0.0.2:179"))
+		server := must(listener.Accept()).(*socket)
 		md5Key("10.0.0.2", "of another peer").setOn(server)
 		must(client.Write([]byte("hello")))
 		wantRead(t, server, "hello")
