@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/contract/seeded"
 	"github.com/ringtail-net/ringtail/internal/contract/settings"
 	"github.com/ringtail-net/ringtail/sim/internal/runner"
 )
@@ -46,6 +47,7 @@ func init() {
 	if !isOn {
 		return
 	}
+	seeded.IsSearching.Store(true)
 	runner.Continue()
 	runner.HideProgramArgs()
 	testingHooks.RingtailWrap(runExisting)

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"math/rand"
+	"slices"
 	"sync"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -21,6 +22,14 @@ func (c *Config) seed() (seed uint64, isSeeded bool) {
 		}
 	}
 	return 0, false
+}
+
+// isKnown reports whether the host is on a [seeded.Device] that needs no announcements.
+func (c *Config) isKnown() bool {
+	return slices.ContainsFunc(c.Interfaces, func(i Interface) bool {
+		d, ok := hal.As[*seeded.Device](i.Device)
+		return ok && d.IsKnown
+	})
 }
 
 // settle runs the due timers of a host on a [seeded.Device]. These timers announce the host's

@@ -16,6 +16,10 @@ import (
 type Device struct {
 	hal.Device
 	Seed uint64
+
+	// IsKnown is true if all other hosts have a static entry for this one. It then doesn't announce its
+	// address, because that timer would race with whatever the test does after a whole number of seconds.
+	IsKnown bool
 }
 
 // Unwrap returns the wrapped device.
@@ -25,6 +29,9 @@ func (d *Device) Unwrap() hal.Device { return d.Device }
 // [Device], because the world's seed decides the host's random numbers, and released seeds must
 // keep their schedules.
 var InWorld atomic.Bool
+
+// IsSearching is set by package sim in a test binary that runs under -sim.all, before any test starts.
+var IsSearching atomic.Bool
 
 // Search is set while a test of -sim.all is in a synctest bubble of its own, and is otherwise nil.
 // InWorld is false meanwhile.

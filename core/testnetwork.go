@@ -1,0 +1,47 @@
+package core
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/stack"
+)
+
+// A testNetwork holds the settings that only package ringtailtest can give to a host.
+type testNetwork struct {
+	link      wrap.Faults // zero, or with a rate
+	losses    wrap.Rule   // drops further frames of the link; may be nil
+	neighbors []stack.Neighbor
+}
+
+// OnTestNetwork returns c with a link and static neighbours. The link's faults apply below those of
+// Config.Faults, so SetFaults does not remove them. The view may be that of a nil Host.
+func (hostView) OnTestNetwork(c Config, link wrap.Faults, losses wrap.Rule, neighbors []stack.Neighbor) Config {
+	c.test = testNetwork{link, losses, neighbors}
+	return c
+}
+
+func (n testNetwork) hasLink() bool { return n.link.Rate != 0 }
+
+// addLink wraps dev in the link's faults. seed is that of the host's own faults.
+func (n testNetwork) addLink(dev hal.Device, seed uint64) hal.Device {
+	// With the same seed, the link would lose exactly the frames that the host's faults lose too.
+	link := wrap.Inject(dev, wrap.InjectOptions{Faults: n.link, Seed: ^seed})
+	if n.losses != nil {
+		link.Add(n.losses)
+	}
+	link.Add(holdBriefly)
+	return link
+}
+
+// holdBriefly keeps each received frame for a nanosecond, so that the receiver's own loop decides when
+// it arrives. A frame that a sender's goroutine delivered would race with the receiver's timers. Such
+// ties are common: a repeated SYN arrives exactly when the SYN-ACK is due to be repeated too.
+func holdBriefly(_ []byte, dir wrap.Dir, _ time.Time, _ *rand.Rand) wrap.Verdict {
+	if dir == wrap.Rx {
+		return wrap.Deliver(time.Nanosecond)
+	}
+	return wrap.Pass
+}

@@ -1,0 +1,98 @@
+package ringtailtest
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/ringtail-net/ringtail/hal/wrap"
+)
+
+// A Link describes the path from each host of a [Network] to each other host.
+//
+// The zero value is a perfect link that takes no time, so synctest.Wait waits until its packets have
+// arrived. On any other link, use time.Sleep to wait for them.
+type Link struct {
+	// Faults apply to each packet once, so "drop=1%,delay=20ms" gives a round trip of 40 ms. The keys
+	// are drop, burst, dup, corrupt, reorder, delay, jitter, rate and queue; see [wrap.ParseFaults].
+	// Without a rate, each host sends at 1 Gbit/s, and its queue doesn't overflow.
+	//
+	// A connection loses at most two packets in a row in each direction, because a longer streak of
+	// bad luck would exceed the timeouts of correct programs. To allow such streaks, add a burst.
+	Faults string
+
+	// MTU is the size of the largest IP packet, from 68 to 1,500 bytes. Zero means 1,500.
+	MTU int
+
+	// Seeds is how many times the test runs, each time with other faults. Zero means once.
+	Seeds int
+
+	// Timeout is the virtual time after which a run counts as hung, and fails. Zero means an hour.
+	Timeout time.Duration
+}
+
+// A path is what the hosts need to know about a valid Link.
+type path struct {
+	faults wrap.Faults // of each sender, so that a packet meets them once
+	mtu    int
+}
+
+func (l Link) path() (path, error) {
+	faults, err := wrap.ParseFaults(l.Faults)
+	switch {
+	case err != nil:
+		return path{}, fmt.Errorf("Link.Faults: %w", err)
+	case faults.Dir != wrap.Both:
+		return path{}, errors.New("Link.Faults applies to all hosts, so it cannot have a dir; call SetFaults on one host instead")
+	case l.MTU != 0 && (l.MTU < 68 || l.MTU > 1500):
+		return path{}, fmt.Errorf("Link.MTU is %d: must be from 68 to 1500, or zero for 1500", l.MTU)
+	case l.Seeds < 0:
+		return path{}, fmt.Errorf("Link.Seeds is %d: must be the number of runs, or zero for one", l.Seeds)
+	case l.Timeout < 0:
+		return path{}, fmt.Errorf("Link.Timeout is %v: must be positive, or zero for an hour", l.Timeout)
+	}
+	// Frames that arrive at the same instant would race. A rate gives each an instant of its own.
+	if faults.Rate == 0 && (faults != wrap.Faults{} || l.MTU != 0) {
+		faults.Rate, faults.Queue = 1e9, 1e6
+	}
+	faults.Dir = wrap.Tx
+	return path{faults, l.MTU}, nil
+}
+
+// maxLossesInARow keeps correct programs from failing. With independent losses of 5%, one dial in
+// 160,000 would miss a timeout of 10 s, and a search makes that many.
+const maxLossesInARow = 2
+
+// senderFaults returns the faults of one host. Unless the link asks for bursts or loses everything,
+// the losses move from the faults into a rule that obeys maxLossesInARow.
+func (p path) senderFaults() (faults wrap.Faults, losses wrap.Rule) {
+	faults = p.faults
+	if faults.Burst != 0 || faults.Drop == 0 || faults.Drop == 1 {
+		return faults, nil
+	}
+	faults.Drop = 0
+	var mu sync.Mutex // a host may have several cores
+	inARow := map[string]int{}
+	return faults, func(frame []byte, dir wrap.Dir, _ time.Time, random *rand.Rand) wrap.Verdict {
+		if dir != wrap.Tx {
+			return wrap.Pass
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		conn := connOf(frame)
+		if random.Float64() < p.faults.Drop && inARow[conn] < maxLossesInARow {
+			inARow[conn]++
+			return wrap.Drop
+		}
+		delete(inARow, conn)
+		return wrap.Pass
+	}
+}
+
+// connOf returns the destination address and the ports in an Ethernet frame of IPv4.
+func connOf(frame []byte) string {
+	const start, end = 30, 38
+	return string(frame[min(start, len(frame)):min(end, len(frame))])
+}

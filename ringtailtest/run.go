@@ -1,0 +1,122 @@
+package ringtailtest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/hrtimer"
+	"github.com/ringtail-net/ringtail/internal/contract/seeded"
+)
+
+// Run runs test on three links, each of which exposes its own kind of bug:
+//
+//   - The subtest "long" loses packets and has a long round trip, which tests timeouts and retries.
+//   - The subtest "short" loses packets and has a short round trip, so responses race with your code.
+//   - The subtest "split" loses nothing, but delivers TCP in small pieces, which tests your framing.
+//
+// In this release, "long" and "short" lose 5% of the packets, have round trips of 40 ms and 100 µs,
+// and run with 20 seeds each. The pieces of "split" have 36 bytes, so send a message longer than that.
+//
+// Lost packets can delay a correct request by several seconds. Give your client a timeout of ten
+// seconds or more, and use a [Link] of your own for a test that asserts how long something takes.
+func Run(t *testing.T, test func(*testing.T, *Network)) {
+	t.Helper()
+	checkCall(t, test)
+	t.Run("long", func(t *testing.T) { Link{Faults: "drop=5%,delay=20ms", Seeds: 20}.Run(t, test) })
+	t.Run("short", func(t *testing.T) { Link{Faults: "drop=5%,delay=50us", Seeds: 20}.Run(t, test) })
+	t.Run("split", func(t *testing.T) { Link{Faults: "delay=50us", MTU: 88}.Run(t, test) })
+}
+
+// Run runs test on this link in the subtests "seed=1", "seed=2" and so on, and stops at the first that
+// fails. Under "ringtail sim test -sim.all" the search chooses the seeds, so test runs only once, and
+// in no subtest.
+func (l Link) Run(t *testing.T, test func(*testing.T, *Network)) {
+	t.Helper()
+	checkCall(t, test)
+	path, err := l.path()
+	if err != nil {
+		t.Fatal("ringtailtest:", err)
+	}
+	if isSearch() {
+		l.runOnce(t, &Network{path: path}, new(watchdog), test)
+		return
+	}
+	prepareResolver()
+	for seed := 1; seed <= max(l.Seeds, 1); seed++ {
+		passed := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			// The search has diagnoses of its own for these two cases.
+			w := new(watchdog)
+			defer w.watchRealTime(t.Name())()
+			defer func() { w.explainLeak(t, recover()) }()
+			l.runOnce(t, &Network{path: path, seed: seed}, w, test)
+		})
+		if !passed {
+			return
+		}
+	}
+}
+
+// exitTime is how long the goroutines of a test may take to notice that their hosts have been closed.
+// Libraries such as fasthttp look only every few seconds.
+const exitTime = time.Minute
+
+// runOnce runs test on n, in a new bubble.
+func (l Link) runOnce(t *testing.T, n *Network, w *watchdog, test func(*testing.T, *Network)) {
+	synctest.Test(t, func(t *testing.T) {
+		n.t = t
+		stop := w.watchVirtualTime(t, cmp.Or(l.Timeout, time.Hour), n.closeHosts)
+		t.Cleanup(func() {
+			stop()
+			n.end()
+			time.Sleep(exitTime)
+		})
+		defer func() { explainPanic(t, recover()) }()
+		test(t, n)
+	})
+}
+
+// checkCall fails a test that cannot start a run.
+func checkCall(t *testing.T, test func(*testing.T, *Network)) {
+	t.Helper()
+	switch {
+	case test == nil:
+		t.Fatal("ringtailtest: Run needs a function to run, but got nil")
+	case hrtimer.IsVirtual(time.Now()) && !isSearch():
+		t.Fatal("ringtailtest: Run starts its own synctest bubbles, so call it outside of synctest.Test, sim.Test and another Run")
+	}
+}
+
+// explainPanic replaces the panics with which package testing rejects t.Run, t.Parallel and t.Deadline
+// in a bubble. For any other panic it names the subtest, which package testing doesn't do in a bubble.
+func explainPanic(t *testing.T, recovered any) {
+	text, _ := recovered.(string)
+	if method, ok := strings.CutSuffix(text, " called inside synctest bubble"); ok {
+		method = strings.TrimPrefix(method, "testing: ")
+		t.Fatalf("ringtailtest: %s doesn't work inside the function that you pass to Run; call it first, and then Run", method)
+	}
+	if recovered != nil {
+		fmt.Fprintf(os.Stderr, "ringtailtest: %s panics\n", t.Name())
+		panic(recovered)
+	}
+}
+
+// isSearch reports whether the test runs under "ringtail sim test -sim.all".
+func isSearch() bool { return seeded.IsSearching.Load() }
+
+// prepareResolver makes package net create its resolver's channels outside of all bubbles. Otherwise
+// they would belong to the first run that uses a host's Resolver, and the second would crash.
+var prepareResolver = sync.OnceFunc(func() {
+	offline := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		return nil, errors.ErrUnsupported
+	}}
+	_, _ = offline.LookupHost(context.Background(), "localhost")
+})
