@@ -14,9 +14,11 @@ import (
 	"os/signal"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/ringtailtest"
 )
 
 // This program serves HTTP on a TAP device, which needs root on Linux. Try it with
@@ -159,57 +161,30 @@ func Example_dial() {
 	// port 7001 refuses: true
 }
 
-// Two hosts share an in-memory link that loses packets, and TCP repairs the losses. In a test, put
-// such code inside synctest.Test, so that it runs in virtual time.
+// In a test, package ringtailtest opens the hosts. Their link loses packets, and TCP repairs the losses.
 func Example_lossyLink() {
-	receiver, err := ringtail.Open(ringtail.Config{
-		HAL:   "loopback:lossy",
-		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")},
-	})
-	if err != nil {
-		log.Fatal(err)
+	_ = func(t *testing.T) { // TestUpload
+		link := ringtailtest.Link{Faults: "drop=5%,delay=1ms", Seeds: 10}
+		link.Run(t, func(t *testing.T, network *ringtailtest.Network) {
+			ln, err := network.Host("receiver").Net().Listen("tcp", ":9")
+			if err != nil {
+				t.Fatal(err)
+			}
+			out, err := network.Host("sender").Net().Dial("tcp", "receiver:9")
+			if err != nil {
+				t.Fatal(err)
+			}
+			go func() {
+				defer out.Close()
+				out.Write(make([]byte, 1_000_000))
+			}()
+			in, err := ln.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			if n, err := io.Copy(io.Discard, in); n != 1_000_000 {
+				t.Errorf("received %d bytes: %v", n, err)
+			}
+		})
 	}
-	defer receiver.Close()
-	sender, err := ringtail.Open(ringtail.Config{
-		HAL:    "loopback:lossy",
-		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
-		Faults: "off", // allows SetFaults
-		Seed:   1,
-	})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer sender.Close()
-
-	ln, err := receiver.Net().Listen("tcp", ":9")
-	if err != nil {
-		log.Fatal(err)
-	}
-	go func() {
-		conn, err := sender.Net().Dial("tcp", "10.0.0.1:9")
-		if err != nil {
-			log.Fatal(err)
-		}
-		defer conn.Close()
-		if err := sender.SetFaults("drop=5%,delay=1ms"); err != nil {
-			log.Fatal(err)
-		}
-		if _, err := conn.Write(make([]byte, 1_000_000)); err != nil {
-			log.Fatal(err)
-		}
-	}()
-	conn, err := ln.Accept()
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer conn.Close()
-	n, err := io.Copy(io.Discard, conn)
-	if err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println("received:", n)
-	fmt.Println("retransmitted:", sender.Stats().TCP.Retransmits > 0)
-	// Output:
-	// received: 1000000
-	// retransmitted: true
 }

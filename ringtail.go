@@ -27,8 +27,8 @@
 // In a pod or on a cloud machine, which has only one address, set RINGTAIL_HAL=packet:eth0 and
 // RINGTAIL_ADDR=kernel. The host then takes only the ports on which the program listens.
 //
-// In a test, hosts that open the same device "loopback:NAME" are connected in memory. Inside
-// [testing/synctest] they run in virtual time, and Config.Faults adds packet loss and delay.
+// In a test, get your hosts from [github.com/ringtail-net/ringtail/ringtailtest]. It connects them in
+// memory, in virtual time, by links that lose packets.
 //
 // # The ten names that matter
 //
@@ -44,7 +44,7 @@
 //	Host.LibOS                the queue API
 //	Host.Stats                connections, routes and dropped packets
 //	Host.Shutdown             finish the connections before the process exits
-//	sim.Test                  run a test on simulated hosts, in virtual time
+//	ringtailtest.Run          run a test on a bad network, in virtual time
 //
 // # Where to read on
 //
@@ -57,7 +57,7 @@
 //     ([core.Host.LibOS]). A program can use both at once.
 //   - [github.com/ringtail-net/ringtail/server]: a TCP service that is one function, on an event
 //     loop for each core.
-//   - [github.com/ringtail-net/ringtail/sim]: deterministic tests on a simulated network, with
+//   - [github.com/ringtail-net/ringtail/sim]: deterministic tests of a cluster, with partitions,
 //     routers, crashes and disks.
 //   - [github.com/ringtail-net/ringtail/gateway]: a userspace router for virtual machines and
 //     sandboxes.

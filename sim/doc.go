@@ -2,6 +2,7 @@
 // hosts run the real TCP and UDP of package stack, so programs that accept a net.Conn, a listener
 // or a dialer run on them unmodified. Time is virtual: a test that covers hours runs in
 // milliseconds. A seed determines every fault, and the same seed reproduces a run byte for byte.
+// Use it for a cluster. For one service and its clients, package ringtailtest is simpler.
 //
 //	func TestOrders(t *testing.T) {
 //		sim.Test(t, func(w *sim.World) {

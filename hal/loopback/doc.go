@@ -1,6 +1,7 @@
 // Package loopback connects devices in the same process through an in-memory link, called a wire.
 // It needs no privileges and works on every system, which makes it suitable for tests,
-// demonstrations and simulations. It is unrelated to the kernel's interface lo.
+// demonstrations and simulations. It is unrelated to the kernel's interface lo. To test a service,
+// use package ringtailtest, which sets up hosts on this device for you.
 //
 // A spec names a wire, and all devices with the same name are connected:
 //
