@@ -148,7 +148,8 @@ func waitingTest(stacks []string) string {
 	return "testing.go:1"
 }
 
-// conclude fails or skips World.T according to how the process has ended.
+// conclude fails or skips World.T according to how the process has ended. It doesn't use T.Log,
+// which would blame a line of this file.
 func (b *testBinary) conclude(exit error) {
 	t := b.w.T
 	ended, skipped, message := testingHooks.RingtailOutcome()
@@ -158,7 +159,7 @@ func (b *testBinary) conclude(exit error) {
 		t.SkipNow()
 	case exit == nil && !ended && failureHooks != nil && failureHooks.RingtailHasBegun():
 		b.failure = "unexpected call to os.Exit(0) during the test" // go test fails it too
-		t.Log(b.failure)
+		fmt.Fprintln(t.Output(), b.failure)
 	case exit == nil && !ended:
 		b.skip("it or TestMain calls os.Exit(0) before the test is over")
 	case exit == nil && b.dump == "" && len(b.leaks) == 0:
@@ -181,9 +182,10 @@ func (b *testBinary) conclude(exit error) {
 		runner.LeakSeed(b.leaks)
 	case len(b.leaks) > 0: // only the other seeds show whether TestMain fails because of the leaks
 		runner.LeakSeed(append(b.leaks, exitText(exit)))
-		t.Log(exitText(exit))
+		fmt.Fprintln(t.Output(), exitText(exit))
 	default:
-		t.Log(exitText(exit))
+		runner.FailSeed(exitText(exit))
+		fmt.Fprintln(t.Output(), exitText(exit))
 	}
 	fmt.Fprint(os.Stderr, b.dump, b.leakDump)
 	t.Fail()
@@ -192,7 +194,7 @@ func (b *testBinary) conclude(exit error) {
 // exitText returns the error for a test binary that has failed without a message.
 func exitText(exit error) string {
 	status, _, _ := strings.Cut(exit.Error(), "\n")
-	return "the test binary has ended with " + status
+	return runner.Ended + status
 }
 
 // firstLines returns the beginning of what a test has logged, as one line with its place. The first line

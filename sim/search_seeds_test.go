@@ -3,6 +3,7 @@ package sim
 import (
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +33,24 @@ func init() {
 			Test(t, func(w *World) {
 				if worlds++; worlds == 2 {
 					fail(w)
+				}
+			})
+		}
+	}
+	for name, end := range map[string]func(){
+		"exits": func() { os.Exit(3) },
+		"is killed": func() {
+			must(must1(os.FindProcess(os.Getpid())).Kill())
+			for { // until the signal arrives
+				runtime.Gosched()
+			}
+		},
+	} {
+		misuse[name] = func(t *testing.T) {
+			Test(t, func(w *World) {
+				if w.Seed() == 4 {
+					println("panic: this one was recovered")
+					end()
 				}
 			})
 		}
@@ -82,6 +101,23 @@ func TestSearch(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A seed that ends its process without an error, as the OOM killer does, has its exit status as the cause.
+func TestSearchReportsTheExitStatus(t *testing.T) {
+	for _, c := range []struct{ what, flags, want string }{
+		{"exits", "-sim.for=1h", "the test binary has ended with exit status 3\n"},
+		{"is killed", "-sim.for=1h", "out of memory.*\n *the test binary has ended with signal: killed\n"},
+		{"is killed", "-sim.runs=4 -sim.continue", `(?s)\): the test binary has ended with signal: killed\n.*out of memory`},
+	} {
+		if c.what == "is killed" && runtime.GOOS == "windows" { // which has no signals
+			continue
+		}
+		out, err := child(t, c.what, append(strings.Fields(c.flags), "-sim.seed=1", "-test.timeout=0", "-sim.dir="+t.TempDir())...)
+		if err == nil || !regexp.MustCompile(c.want).MatchString(out) {
+			t.Errorf("%s, %s: %v, want %q:\n%s", c.what, c.flags, err, c.want, out)
+		}
 	}
 }
 

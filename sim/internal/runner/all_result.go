@@ -99,7 +99,7 @@ func (r Result) findings(ofTest outcome) (all []finding) {
 		case f.slow:
 			section = outcomeSlow
 		}
-		all = append(all, finding{section, f.Text(r.Seeds())})
+		all = append(all, finding{section, f.summaryText(r.Seeds())})
 	}
 	if len(all) == 0 {
 		return nil
@@ -143,7 +143,7 @@ func record(lines ...summaryLine) error {
 func (r Result) summary() (outcome, string) {
 	text := ""
 	for _, f := range slices.Concat(r.Failures, r.Slow) {
-		text += f.Text(r.Seeds())
+		text += f.summaryText(r.Seeds())
 	}
 	text += r.skipText()
 	switch {

@@ -130,8 +130,11 @@ func runChildOnce(ctx context.Context, t *testing.T, seed uint64, variable strin
 		c.Env = append(c.Env, startVariable+"="+startValue(Start(seed)))
 	}
 	result := runWithPipe(c)
-	if result.err != nil && context.Cause(ctx) == errOverdue {
+	switch {
+	case result.err != nil && context.Cause(ctx) == errOverdue:
 		result.output += errOverdue.Error() + "\n"
+	case result.wasKilled() && ctx.Err() == nil:
+		result.output += killedByOther + "\n"
 	}
 	for _, dir := range result.tempDirs {
 		removeAbandoned(dir)
@@ -165,6 +168,9 @@ func runWithPipe(c *exec.Cmd) (result childResult) {
 }
 
 var errOverdue = errors.New("sim: the process has not ended at its time limit, and was killed; an init function may be waiting for what the process that searches holds")
+
+// killedByOther follows the output of a child that was killed, but not by the search.
+const killedByOther = "sim: the process may have run out of memory; with GOMAXPROCS=1, a search runs only one seed at a time"
 
 // programFlags returns the flags of the program under test, as they were given, and those of -sim.all.
 func programFlags() []string {

@@ -32,9 +32,10 @@ type Failure struct {
 	Replay    string   // the command that replays the shrunk decisions; may be empty
 	Output    string   // what the test has logged
 
-	needsNoFault bool // the seed also fails without decisions, and needs no seed that the search has chosen for a host
-	slow         bool // each of the seeds has a long stall, and the shrunk decisions still have one
-	constantLeak bool // every seed that has no other failure leaves this goroutine stuck
+	excerpt      string // of Output, for the summary
+	needsNoFault bool   // the seed also fails without decisions, and needs no seed that the search has chosen for a host
+	slow         bool   // each of the seeds has a long stall, and the shrunk decisions still have one
+	constantLeak bool   // every seed that has no other failure leaves this goroutine stuck
 }
 
 // Seeds returns how many seeds have passed or failed.
@@ -107,10 +108,7 @@ func (r Result) heading() string {
 func (r Result) entries(failures []Failure) string {
 	var b strings.Builder
 	for _, f := range failures {
-		b.WriteString("\n" + f.Text(r.Seeds()))
-		if f.Output != "" {
-			fmt.Fprintf(&b, "the output of seed %d:\n%s", f.Seed, indent(f.Output))
-		}
+		b.WriteString("\n" + f.Text(r.Seeds()) + f.outputText(f.Output))
 	}
 	return strings.TrimSuffix(b.String(), "\n")
 }
@@ -127,6 +125,23 @@ func (f Failure) Text(all int) string {
 		text += "to replay only that:\n" + indent(f.Replay)
 	}
 	return text
+}
+
+// summaryText is Text for the summary of -sim.all. An exit status explains nothing, so it is
+// followed by the output, which has the report of goleak, for example.
+func (f Failure) summaryText(all int) string {
+	if f.Signature.isExit() {
+		return f.Text(all) + f.outputText(f.excerpt)
+	}
+	return f.Text(all)
+}
+
+// outputText returns output of the failure's seed under a heading, or "" if there is none.
+func (f Failure) outputText(output string) string {
+	if output == "" {
+		return ""
+	}
+	return fmt.Sprintf("the output of seed %d:\n%s", f.Seed, indent(output))
 }
 
 // indent indents each line of a text, and ends the last one.

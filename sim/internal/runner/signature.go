@@ -38,6 +38,13 @@ const (
 // BubbleDeadlock begins the panic with which Go reports a deadlock in a synctest bubble.
 const BubbleDeadlock = "deadlock: "
 
+// Ended is followed by an exit status. It stands for the error of a process that has failed without
+// an error of its test, for example in TestMain or because it was killed.
+const Ended = "the test binary has ended with "
+
+// isExit reports whether the failure is only an exit status.
+func (s Signature) isExit() bool { return strings.HasPrefix(string(s), Ended) }
+
 // isCrash reports whether the failure has terminated its process, by a panic, a fatal error, or a
 // deadlock.
 func (s Signature) isCrash() bool {
@@ -70,6 +77,8 @@ func (c childResult) signature() Signature {
 	switch first := c.last.firstError; {
 	case hasRace && strings.HasSuffix(first, raceError), c.racedBeforeSkip():
 		return raceSignature(race)
+	case Signature(first).isExit():
+		return Signature(first)
 	case first != "":
 		place := errorPlace.FindString(first)
 		return Signature(place + mask(first[len(place):]))
@@ -78,10 +87,10 @@ func (c childResult) signature() Signature {
 	case c.last.crash != "":
 		return crashSignature(c.last.crash)
 	}
-	if all := fatalLine.FindAllStringSubmatchIndex(output, -1); len(all) > 0 {
+	if all := fatalLine.FindAllStringSubmatchIndex(output, -1); len(all) > 0 && !c.wasKilled() {
 		return crashSignature(output[all[len(all)-1][2]:]) // the program may have logged a panic that it has recovered
 	}
-	return Signature(c.err.Error())
+	return Signature(Ended + c.err.Error())
 }
 
 // mask replaces the parts of an error that may differ between two runs.

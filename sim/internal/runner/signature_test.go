@@ -29,7 +29,7 @@ func TestSignature(t *testing.T) {
 		"a data race":                    {"testing.go:1: " + raceError, race + write + read, "data race between shop.go:12 and shop.go:7"},
 		"a data race in the other order": {"testing.go:1: " + raceError, race + read + write, "data race between shop.go:12 and shop.go:7"},
 		"a data race in a library":       {"testing.go:1: " + raceError, race + inBuffer + write, "data race between log.go:5 and shop.go:7"},
-		"nothing":                        {"", "ok\n", "exit status 3"},
+		"nothing":                        {"", "ok\n", Ended + "exit status 3"},
 	} {
 		child := childResult{output: c.output, err: errors.New("exit status 3"), last: seedResult{firstError: c.firstError}}
 		if got := child.signature(); string(got) != c.want {
