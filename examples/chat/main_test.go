@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/ringtailtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -39,18 +40,19 @@ type rig struct {
 // testChat runs test in virtual time.
 func testChat(t *testing.T, faults string, test func(rig)) {
 	synctest.Test(t, func(t *testing.T) {
-		host := openHost(t, "10.0.0.2/24")
+		host := clientHost(t)
 		stop := startChat(t, "--hal", wire, "--addr", "10.0.0.1/24", "--faults", faults, "--seed", "1", "--verbose")
 		test(rig{t, host, stop})
 	})
 }
 
-// openHost opens a host on the wire, until the test ends.
-func openHost(t *testing.T, addr string) *ringtail.Host {
+// clientHost opens the clients' host on the wire, until the test ends. Only a test of run needs it,
+// because run opens its own host from flags. Other tests get their hosts from package ringtailtest.
+func clientHost(t *testing.T) *ringtail.Host {
 	t.Helper()
 	host, err := ringtail.Open(ringtail.Config{
 		HAL:    wire,
-		Addrs:  []netip.Prefix{netip.MustParsePrefix(addr)},
+		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")},
 		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
@@ -167,7 +169,7 @@ func TestBurstReachesEveryClientInOrder(t *testing.T) {
 // With an MTU of 88, a segment carries at most 36 bytes, so the link splits the upgrade and the frames.
 func TestSplitMessages(t *testing.T) {
 	synctest.Test(t, func(bubble *testing.T) {
-		t := rig{T: bubble, host: openHost(bubble, "10.0.0.2/24")}
+		t := rig{T: bubble, host: clientHost(bubble)}
 		startChat(bubble, "--hal", wire, "--addr", "10.0.0.1/24", "--faults", lossless, "--mtu", "88")
 		c := t.join()
 		for _, size := range []int{30, 31, 200} {
@@ -195,11 +197,12 @@ func TestFastSenderIsThrottled(t *testing.T) {
 }
 
 func TestRoomForgetsStalledAndClosedClients(t *testing.T) {
-	synctest.Test(t, func(bubble *testing.T) {
-		t := rig{T: bubble, host: openHost(bubble, "10.0.0.2/24")}
+	ringtailtest.Link{}.Run(t, func(bubble *testing.T, network *ringtailtest.Network) {
+		chat := network.Host("chat") // the first host has the address 10.0.0.1
+		t := rig{T: bubble, host: network.Host("clients")}
 		room := newRoom()
 		s := newServer(room)
-		_, err := s.Listen(openHost(bubble, "10.0.0.1/24").LibOS(), netip.MustParseAddrPort("[::]:80"))
+		_, err := s.Listen(chat.LibOS(), netip.MustParseAddrPort("[::]:80"))
 		t.check(err)
 		ctx, stop := context.WithCancel(t.Context())
 		served := make(chan error, 1)

@@ -203,7 +203,8 @@ func TestEventStreamDoesNotBlockTheLoop(t *testing.T) {
 	}
 }
 
-// A rig is a host on which both kinds of server and their clients run.
+// A rig is a host on which both kinds of server and their clients run. It cannot come from package
+// ringtailtest, because fasthttp compresses on global goroutines, which work only in real time.
 type rig struct {
 	host *ringtail.Host
 	tls  *tls.Config // for servers and clients; nil for HTTP

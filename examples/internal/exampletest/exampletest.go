@@ -1,12 +1,14 @@
-// Package exampletest runs the examples inside tests, on a wire in memory that connects
-// them with hosts of the test.
+// Package exampletest tests the run function of an example, which opens its own host from flags.
+// A wire in memory connects that host with the hosts of the test. To test code that takes a host as
+// an argument, use package ringtailtest instead. Only load tests use a wire for that too, because its
+// hosts cannot inject faults, and so need less than half of the CPU time.
 //
 //	wire := exampletest.NewWire(t)
 //	wire.Start("10.0.0.1/24", run, "--listen", ":7") // returns when it listens
 //	client := wire.Host("10.0.0.2/24")
 //	conn, err := client.Net().Dial("tcp", "10.0.0.1:7")
 //
-// The trap: Start waits for the line of output that begins with "ready".
+// Start waits for the line of output that begins with "ready".
 package exampletest
 
 import (
