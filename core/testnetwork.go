@@ -2,6 +2,7 @@ package core
 
 import (
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -32,16 +33,30 @@ func (n testNetwork) addLink(dev hal.Device, seed uint64) hal.Device {
 	if n.losses != nil {
 		link.Add(n.losses)
 	}
-	link.Add(holdBriefly)
+	link.Add(holdBriefly())
 	return link
 }
 
-// holdBriefly keeps each received frame for a nanosecond, so that the receiver's own loop decides when
-// it arrives. A frame that a sender's goroutine delivered would race with the receiver's timers. Such
-// ties are common: a repeated SYN arrives exactly when the SYN-ACK is due to be repeated too.
-func holdBriefly(_ []byte, dir wrap.Dir, _ time.Time, _ *rand.Rand) wrap.Verdict {
-	if dir == wrap.Rx {
-		return wrap.Deliver(time.Nanosecond)
+// holdBriefly returns a rule that keeps each received frame for a nanosecond, so that the receiver's own
+// loop decides when it arrives. A frame that a sender's goroutine delivered would race with the
+// receiver's timers. Such ties are common: a repeated SYN arrives exactly when the SYN-ACK is due to be
+// repeated too.
+//
+// The rule also gives each frame an instant of its own. A sender that doesn't wait after its write may
+// release its delayed frames a millisecond late, all at once, which would undo a small MTU.
+func holdBriefly() wrap.Rule {
+	var mu sync.Mutex // a host may have several cores
+	var last time.Time
+	return func(_ []byte, dir wrap.Dir, now time.Time, _ *rand.Rand) wrap.Verdict {
+		if dir != wrap.Rx {
+			return wrap.Pass
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if last.Before(now) {
+			last = now
+		}
+		last = last.Add(time.Nanosecond)
+		return wrap.Deliver(last.Sub(now))
 	}
-	return wrap.Pass
 }
