@@ -9,22 +9,22 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/examples/internal/exampletest"
+	"github.com/ringtail-net/ringtail/ringtailtest"
 	"github.com/ringtail-net/ringtail/server"
 )
 
+// splitAddr belongs to the first host of a network.
 var splitAddr = netip.MustParseAddrPort("10.0.0.1:7")
 
-// The guide's link with an MTU of 88 exposes a service that takes one read for one message, on each API.
+// A link with an MTU of 88 exposes a service that takes one read for one message, on each API.
 func TestSmallMTUSplitsMessages(t *testing.T) {
 	const longestWhole = 36
 	for name, firstRead := range map[string]func(*testing.T, *ringtail.Host) int{
 		"net": firstReadOnNet, "server": firstReadOnServer, "queues": firstReadOnQueues,
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				wire := exampletest.NewWire(t)
-				service, client := wire.SplittingHost("10.0.0.1/24"), wire.Host("10.0.0.2/24")
+			ringtailtest.Link{MTU: 88}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
+				service, client := network.Host("service"), network.Host("client")
 				go func() {
 					synctest.Wait() // until the service listens
 					conn, err := client.Net().Dial("tcp", splitAddr.String())
