@@ -121,10 +121,11 @@ var mistakes = []mistake{
 const mistakeVariable = "RINGTAILTEST_MISTAKE"
 
 // child returns a process that runs the calling test, and makes one mistake in it.
-func child(t *testing.T, name string) *exec.Cmd {
+func child(t *testing.T, name string, flags ...string) *exec.Cmd {
 	testenv.Slow(t, "subprocesses")
 	test, _, _ := strings.Cut(t.Name(), "/")
 	c := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+test+"$", "-test.timeout="+testenv.Patience.String())
+	c.Args = append(c.Args, flags...)
 	c.Env = append(os.Environ(), mistakeVariable+"="+name)
 	return c
 }

@@ -31,9 +31,18 @@ import (
 func Run(t *testing.T, test func(*testing.T, *Network)) {
 	t.Helper()
 	checkCall(t, test)
-	t.Run("long", func(t *testing.T) { Link{Faults: "drop=5%,delay=20ms", Seeds: 20}.Run(t, test) })
-	t.Run("short", func(t *testing.T) { Link{Faults: "drop=5%,delay=50us", Seeds: 20}.Run(t, test) })
-	t.Run("split", func(t *testing.T) { Link{Faults: "delay=50us", MTU: 88}.Run(t, test) })
+	for _, link := range usualLinks {
+		t.Run(link.Name, func(t *testing.T) { link.Run(t, test) })
+	}
+}
+
+var usualLinks = []struct {
+	Name string
+	Link
+}{
+	{"long", Link{Faults: "drop=5%,delay=20ms", Seeds: 20}},
+	{"short", Link{Faults: "drop=5%,delay=50us", Seeds: 20}},
+	{"split", Link{Faults: "delay=50us", MTU: 88}},
 }
 
 // Run runs test on this link in the subtests "seed=1", "seed=2" and so on, and stops at the first that
