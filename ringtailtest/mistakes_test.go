@@ -109,6 +109,12 @@ var mistakes = []mistake{
 		_, err := c.Read(make([]byte, 1))
 		t.Log("the read has returned", err)
 	})},
+	{"crash after a hang", `(?s)after 1h0m0s of virtual time.*panic: .*closed`, once(func(_ *testing.T, n *ringtailtest.Network) {
+		ln, _ := n.Host("a").Net().Listen("tcp", ":7")
+		expectHangOnNextLine()
+		_, err := ln.Accept()
+		panic(err)
+	})},
 	{"endless loop", `panic: ringtailtest: \S+/seed=1 has not ended after 1m0s`, func(t *testing.T) {
 		ringtailtest.Link{Timeout: time.Minute}.Run(t, func(*testing.T, *ringtailtest.Network) {
 			expectHangOnNextLine()
