@@ -55,8 +55,15 @@ func (b *testBinary) beginBubble() (end func()) {
 	own.hosts = &bubbleHosts{deadlocked: func() { b.failBubble(runner.OnlyKeepAlives) }}
 	w.loop.idleCount.Add(1) // for the watchdog, which limits the CPU time of each bubble
 	seeded.InWorld.Store(false)
-	seeded.Search.Store(&seeded.Bubble{Seed: w.seed, Opened: own.hosts.add, Seeded: noteHostSeed, Faulty: own.hosts.noteFaults})
+	seeded.Search.Store(&seeded.Bubble{
+		Seed: w.seed, Opened: own.hosts.add, Seeded: noteHostSeed, Faulty: own.hosts.noteFaults, TimedOut: b.linkTimedOut,
+	})
 	return own.end
+}
+
+func (b *testBinary) linkTimedOut() {
+	process.Leave()
+	b.failBubble(runner.DidNotEnd + " within Link.Timeout")
 }
 
 //go:norace

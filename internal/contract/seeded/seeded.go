@@ -50,6 +50,10 @@ type Bubble struct {
 	// Faulty is called when a host is given faults. They add delay to each of its round trips.
 	// hasOwnSeed is true if the test, and not the search, has chosen the host's seed.
 	Faulty func(delay time.Duration, hasOwnSeed bool)
+
+	// TimedOut fails the run at the line where the bubble's test waits, and does not return.
+	// Package ringtailtest calls it after Link.Timeout.
+	TimedOut func()
 }
 
 // A Host is a host of package stack, as the search sees it.
