@@ -55,6 +55,7 @@ func wantPatterns(t *testing.T, output string, patterns ...string) {
 // 8 Ps.
 func TestBubblesHaveASeed(t *testing.T) {
 	run := compileBubbles(t, "")
+	t.Run("ringtailtest", func(t *testing.T) { ringtailtestRepeats(t, run) })
 	var previous map[string][]string
 	for seed := range testenv.Size(2, 2, 20) {
 		flag := "-sim.seed=" + strconv.Itoa(seed+1)
@@ -88,6 +89,7 @@ func TestSearchCoversBubbles(t *testing.T) {
 	t.Run("printed seeds keep the losses", func(t *testing.T) { printedSeedsKeepTheLosses(t, run) })
 	t.Run("faults of hosts are not ruled out", func(t *testing.T) { faultsOfHostsAreNotRuledOut(t, run) })
 	t.Run("level 4 finds races", func(t *testing.T) { level4FindsRaces(t, run) })
+	t.Run("ringtailtest", func(t *testing.T) { searchCoversRingtailtest(t, run) })
 
 	out := run("-sim.all", "-sim.realism=3", "-sim.runs=8", "-test.run=Search", "-test.v")
 	wantPatterns(t, out,

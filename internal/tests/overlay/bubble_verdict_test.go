@@ -101,6 +101,6 @@ func TestSummaryNamesBlindSpots(t *testing.T) {
 		t.Errorf("a blind spot must not fail the search: %v", err)
 	}
 	wantPatterns(t, string(out),
-		`\nA long round trip .*delay=50us: TestSpotBlindLong in \., TestSpotBlindLater in \., TestSpotBlindInEachBubble in \.\n`,
-		`\nConfig.Seed .*without it: TestSpotBlindSeed in \., TestSpotBlindLater in \.\nTests: 8 passed\n`)
+		`\nA long round trip .*delay=50us: TestSpotBlindLong in \., TestSpotBlindLater in \., TestSpotBlindInEachBubble in \., TestSpotBlindLink in \.\n`,
+		`\nConfig.Seed .*without it: TestSpotBlindSeed in \., TestSpotBlindLater in \.\nTests: 10 passed\n`)
 }

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/ringtailtest"
 )
 
 // The summary must name the tests whose names begin with TestSpotBlind, and no others.
@@ -51,3 +52,12 @@ func TestSpotOneHostWithoutSeed(t *testing.T) { bubbleWith(t, short, seededShort
 func TestSpotSeedWithoutFaults(t *testing.T) { bubbleWith(t, ringtail.Config{Seed: 1}) }
 
 func TestSpotOneDirection(t *testing.T) { bubbleWith(t, ringtail.Config{Faults: "delay=1ms,dir=tx"}) }
+
+func openHosts(_ *testing.T, network *ringtailtest.Network) {
+	network.Host("server")
+	network.Host("client")
+}
+
+func TestSpotUsualLinks(t *testing.T) { ringtailtest.Run(t, openHosts) }
+
+func TestSpotBlindLink(t *testing.T) { ringtailtest.Link{Faults: "delay=1ms"}.Run(t, openHosts) }
