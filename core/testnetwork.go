@@ -15,12 +15,13 @@ type testNetwork struct {
 	link      wrap.Faults // zero, or with a rate
 	losses    wrap.Rule   // drops further frames of the link; may be nil
 	neighbors []stack.Neighbor
+	badFaults func(error) // is told when SetFaults rejects a spec
 }
 
-// OnTestNetwork returns c with a link and static neighbours. The link's faults apply below those of
+// OnTestNetwork returns c with the settings of a testNetwork. The link's faults apply below those of
 // Config.Faults, so SetFaults does not remove them. The view may be that of a nil Host.
-func (hostView) OnTestNetwork(c Config, link wrap.Faults, losses wrap.Rule, neighbors []stack.Neighbor) Config {
-	c.test = testNetwork{link, losses, neighbors}
+func (hostView) OnTestNetwork(c Config, link wrap.Faults, losses wrap.Rule, neighbors []stack.Neighbor, badFaults func(error)) Config {
+	c.test = testNetwork{link, losses, neighbors, badFaults}
 	return c
 }
 

@@ -12,8 +12,8 @@
 //
 // [Run] calls your function many times, on links that lose packets or split messages. Each call gets
 // a new [Network], whose hosts can dial each other by name. Your code must open its sockets on these
-// hosts: Net has Listen, ListenPacket, Dial and DialContext, just like package net. To choose the
-// faults yourself, use a [Link]:
+// hosts: Net returns an *api.Net, which has Listen, ListenPacket, Dial and DialContext, just like
+// package net. To choose the faults yourself, use a [Link]:
 //
 //	ringtailtest.Link{Faults: "drop=1%,delay=40ms", Seeds: 1000}.Run(t, test)
 //
@@ -36,21 +36,29 @@
 //	ringtailtest.Link{Faults: "delay=1ms"}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
 //		server := network.Host("server")
 //		…
-//		server.SetFaults("drop=100%") // cut off: clients hear nothing
-//		server.SetFaults("off")       // back, and TCP retransmits what was lost
-//		server.Close()                // killed: its connections are reset, and dials get no response
+//		server.SetFaults("drop=100%")   // cut off, in both directions
+//		server.SetFaults("off")         // back on the link
+//		server.Close()                  // its connections are reset, and dials get no response
 //		server = network.Host("server") // restarted, with the same address and no listeners
 //	})
 //
-// For a power failure, cut the host off before you close it, so that its resets are lost. If you need
-// a partition between two particular hosts, IPv6, routers or disks, use package sim.
+// TCP backs off during an outage, so a connection can take as long again to recover. Check how soon
+// your client gives up too, or the test won't notice a missing deadline. SetFaults accepts the keys of
+// Link.Faults, and fails the test if you mistype one.
+//
+// Close ends only the host's sockets. To simulate a crash, also stop the server's goroutines and
+// discard its state, and then start it again on the new host. For a power failure, cut the host off
+// before you close it, so that its resets are lost. If you need a partition between two particular
+// hosts, IPv6, routers or disks, use package sim.
 //
 // # When a test fails
 //
 // The failure names a subtest, such as TestService/long/seed=14. Pass that name to go test -run, and
-// the link loses the same packets again. Add -artifacts to get a packet capture from each host. If the
-// test hangs, it fails after an hour of virtual time and tells you where it was waiting. If one of
-// your goroutines panics, add -v to see which subtest was running.
+// the link loses the same packets again. With -v -artifacts, each host writes a packet capture, and go
+// test prints the directory. If one of your goroutines panics, -v also shows which subtest was running.
+//
+// A test that hangs fails after an hour of virtual time, and tells you where it was waiting. Its hosts
+// are then closed, so that the waiting call returns. If that doesn't end the test, it panics.
 //
 // A run repeats exactly as long as Go's scheduler has no say in it. If several goroutines send at the
 // same instant, as they do in HTTP/2 and gRPC, use "ringtail sim test" in place of "go test". That
@@ -58,5 +66,7 @@
 //
 //	ringtail sim test -sim.all -sim.realism=4 . -sim.runs=100
 //
-// Another release of Ringtail may lose other packets for the same seed.
+// If the search blames lost packets, it prints a seed for each host. Pass those to [Network.Open] to
+// repeat the failure under plain go test. Another release of Ringtail may lose other packets for the
+// same seed.
 package ringtailtest

@@ -45,12 +45,11 @@ func parseGoroutine(stack string) goroutine {
 	return goroutine{id: m[1], state: m[2], bubble: m[3], stack: stack}
 }
 
-// place returns the lines of test files that g is executing, the innermost first. If there are none,
-// it returns the whole stack.
+// place returns the lines of test files that g is executing, the innermost first.
 func (g goroutine) place() string {
 	calls, _, _ := strings.Cut(g.stack, "\ncreated by ")
 	if lines := testLine.FindAllString(calls, -1); lines != nil {
 		return strings.Join(lines, ", called at ")
 	}
-	return "\n" + g.stack + "\n"
+	return "this place"
 }

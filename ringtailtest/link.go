@@ -15,12 +15,18 @@ import (
 // The zero value is a perfect link that takes no time, so synctest.Wait waits until its packets have
 // arrived. On any other link, use time.Sleep to wait for them.
 type Link struct {
-	// Faults apply to each packet once, so "drop=1%,delay=20ms" gives a round trip of 40 ms. The keys
-	// are drop, burst, dup, corrupt, reorder, delay, jitter, rate and queue; see [wrap.ParseFaults].
-	// Without a rate, each host sends at 1 Gbit/s, and its queue doesn't overflow.
+	// Faults is a list such as "drop=1%,delay=20ms". It applies in both directions, so that example
+	// has a round trip of 40 ms. These are the keys:
 	//
-	// A connection loses at most two packets in a row in each direction, because a longer streak of
-	// bad luck would exceed the timeouts of correct programs. To allow such streaks, add a burst.
+	//	drop=1%, dup=1%          lose or duplicate that share of the packets
+	//	corrupt=1%, reorder=1%   flip a bit in them, or let later packets overtake them
+	//	burst=3                  lose that many packets in a row, on average
+	//	delay=20ms, jitter=5ms   delay each packet, plus or minus the jitter
+	//	rate=10mbit, queue=100   limit each host's throughput, and the packets that wait for it
+	//
+	// Without a rate, each host sends at 1 Gbit/s, and its queue doesn't overflow. Without a burst, a
+	// connection loses at most two packets in a row in each direction, because a longer streak of bad
+	// luck would exceed the timeouts of correct programs.
 	Faults string
 
 	// MTU is the size of the largest IP packet, from 68 to 1,500 bytes. Zero means 1,500.

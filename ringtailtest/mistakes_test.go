@@ -76,6 +76,15 @@ var mistakes = []mistake{
 			n.Host(fmt.Sprint("h", i)).Close()
 		}
 	})},
+	{"typo in an outage", `host "a": SetFaults: .*unknown key "loss"`, once(func(_ *testing.T, n *ringtailtest.Network) {
+		n.Host("a").SetFaults("loss=100%")
+	})},
+	{"unknown host", `no host "b" yet; call Network.Host`, once(func(t *testing.T, n *ringtailtest.Network) {
+		host := n.Host("a")
+		host.Net().Dial("tcp", "localhost:7") // must not use up the hint
+		_, err := host.Net().Dial("tcp", "b:7")
+		check(t, err)
+	})},
 	{"own network", `use the Network that Run passes`, func(*testing.T) { new(ringtailtest.Network).Host("a") }},
 	{"old network", `seed=1 is used after that run has ended`, func(t *testing.T) {
 		var first *ringtailtest.Network
@@ -102,7 +111,7 @@ var mistakes = []mistake{
 		go func() { select {} }()
 		t.Fatal("!")
 	})},
-	{"endless read", `(?s)after 1h0m0s of virtual time.*the read has returned.*FAIL\n$`, once(func(t *testing.T, n *ringtailtest.Network) {
+	{"endless read", `(?s)after 1h0m0s of virtual time.*api.\(\*Conn\).Read.*the read has returned.*FAIL\n$`, once(func(t *testing.T, n *ringtailtest.Network) {
 		n.Host("a").Net().Listen("tcp", ":7")
 		c, _ := n.Host("b").Net().Dial("tcp", "a:7")
 		expectHangOnNextLine()

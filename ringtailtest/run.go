@@ -26,8 +26,9 @@ import (
 // In this release, "long" and "short" lose 5% of the packets, have round trips of 40 ms and 100 µs,
 // and run with 20 seeds each. The pieces of "split" have 36 bytes, so send a message longer than that.
 //
-// Lost packets can delay a correct request by several seconds. Give your client a timeout of ten
-// seconds or more, and use a [Link] of your own for a test that asserts how long something takes.
+// TCP repairs the losses, so your code sees them as delays of up to several seconds. Allow ten seconds
+// for a whole operation. To exercise your retries, give each attempt a timeout of a few hundred
+// milliseconds. A test that asserts how long something takes needs a [Link] without losses.
 func Run(t *testing.T, test func(*testing.T, *Network)) {
 	t.Helper()
 	checkCall(t, test)
