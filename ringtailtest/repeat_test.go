@@ -37,3 +37,36 @@ func TestTiesRepeat(t *testing.T) {
 		}
 	}
 }
+
+// A dial repeats its SYN after one and after three seconds. If the outage ends at that instant, the
+// SYN must not get through in only some of the runs.
+func TestSetFaultsFollowsTheDueTimers(t *testing.T) {
+	ringtailtest.Link{Faults: "delay=1ms", Seeds: 30}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
+		serveEcho(t, network.Host("server"))
+		client, start := network.Host("client"), time.Now()
+		check(t, client.SetFaults("drop=100%"))
+		time.AfterFunc(3*time.Second, func() { client.SetFaults("off") })
+		_, err := client.Net().Dial("tcp", "server:7")
+		if took := time.Since(start); err != nil || took < 4*time.Second {
+			t.Errorf("the dial returns %v after %v, although the outage should have cost it three SYNs", err, took)
+		}
+	})
+}
+
+// Close looks for its unsent resets after 50 µs and 150 µs. On this link a reset is due at that instant.
+func TestCloseTakesTheSameTime(t *testing.T) {
+	durations := map[time.Duration]int{}
+	ringtailtest.Link{Faults: "delay=150us,rate=1000gbit", Seeds: 30}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
+		server := network.Host("server")
+		serveEcho(t, server)
+		_, err := network.Host("client").Net().Dial("tcp", "server:7")
+		check(t, err)
+		time.Sleep(time.Second)
+		start := time.Now()
+		check(t, server.Close())
+		durations[time.Since(start)]++
+	})
+	if len(durations) != 1 || durations[150*time.Microsecond] == 0 {
+		t.Errorf("Close takes %v, want always 150µs", durations)
+	}
+}

@@ -45,6 +45,14 @@ func (e *engine) settle() {
 	})
 }
 
+// breakTie does the work that is due at this instant, which would otherwise race with the caller's next
+// step. It does so only on the hosts of package ringtailtest, so that other seeded hosts keep their runs.
+func (e *engine) breakTie() {
+	if e.cfg.isKnown() {
+		e.settle()
+	}
+}
+
 // lockedRand is a seeded random source with its own lock, because gVisor reads its random sources
 // under different locks.
 type lockedRand struct {
