@@ -38,7 +38,8 @@ func init() {
 		}
 	}
 	for name, end := range map[string]func(){
-		"exits": func() { os.Exit(3) },
+		"exits":   func() { os.Exit(3) },
+		"crashes": func() { go panic("so it is"); time.Sleep(time.Second) },
 		"is killed": func() {
 			must(must1(os.FindProcess(os.Getpid())).Kill())
 			for { // until the signal arrives
@@ -108,6 +109,7 @@ func TestSearch(t *testing.T) {
 func TestSearchReportsTheExitStatus(t *testing.T) {
 	for _, c := range []struct{ what, flags, want string }{
 		{"exits", "-sim.for=1h", "the test binary has ended with exit status 3\n"},
+		{"crashes", "-sim.for=1h", `(?s)panic: so it is.*\.go:\d+ \S+\n *sim: this was seed 4`}, // a panic needs no status
 		{"is killed", "-sim.for=1h", "out of memory.*\n *the test binary has ended with signal: killed\n"},
 		{"is killed", "-sim.runs=4 -sim.continue", `(?s)\): the test binary has ended with signal: killed\n.*out of memory`},
 	} {

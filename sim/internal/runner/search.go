@@ -328,7 +328,9 @@ func (s *search) report() string {
 	if strings.Contains(output, toRepeat) {
 		return text
 	}
-	text += "\n" + Ended + r.err.Error() // there may be no other trace of the cause
+	if !r.hasPanicked() {
+		text += "\n" + Ended + r.err.Error() // there may be no other trace of the cause
+	}
 	name := filepath.Join(flags.dir, reportName(s.t, seed)+listSuffix)
 	alone := tryAlone(s.t, seed, "-sim.record="+name)
 	text += fmt.Sprintf("\n%s %s\n", ReportBegin, repeatText(s.t, seed, alone, rangeCommand(exactPattern(s.t.Name()), r.first, r.n)))
