@@ -43,8 +43,8 @@ func (n testNetwork) addLink(dev hal.Device, seed uint64) hal.Device {
 // receiver's timers. Such ties are common: a repeated SYN arrives exactly when the SYN-ACK is due to be
 // repeated too.
 //
-// The rule also gives each frame an instant of its own. A sender that doesn't wait after its write may
-// release its delayed frames a millisecond late, all at once, which would undo a small MTU.
+// The rule also gives each frame an instant of its own. Frames that arrive together would be read
+// as one piece, which would undo a small MTU.
 func holdBriefly() wrap.Rule {
 	var mu sync.Mutex // a host may have several cores
 	var last time.Time

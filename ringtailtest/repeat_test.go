@@ -70,3 +70,53 @@ func TestCloseTakesTheSameTime(t *testing.T) {
 		t.Errorf("Close takes %v, want always 150µs", durations)
 	}
 }
+
+// Hosts take turns, so even packets that two of them send at one instant arrive in a fixed order.
+func TestSimultaneousHostsRepeat(t *testing.T) {
+	firsts := map[string]int{}
+	ringtailtest.Link{Faults: "delay=1ms", Seeds: 30}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
+		in, err := network.Host("server").Net().ListenPacket("udp", ":7")
+		check(t, err)
+		for _, name := range []string{"a", "b"} {
+			out, err := network.Host(name).Net().Dial("udp", "server:7")
+			check(t, err)
+			time.AfterFunc(time.Second, func() {
+				io.WriteString(out, name)
+				out.Read(make([]byte, 1)) // until the host is closed
+			})
+		}
+		first := make([]byte, 1)
+		_, _, err = in.ReadFrom(first)
+		check(t, err)
+		firsts[string(first)]++
+	})
+	if len(firsts) != 1 {
+		t.Errorf("the first datagram comes from %v, want always the same host", firsts)
+	}
+}
+
+// After its writes the client doesn't wait on its own host, so the poller has to send the delayed
+// segments. Whether a poller that stands by does so on time depends on Go's scheduler.
+func TestWritesWithoutAWaitArriveOnTime(t *testing.T) {
+	ringtailtest.Link{Faults: "delay=50us", Seeds: 5}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
+		ln, err := network.Host("server").Net().Listen("tcp", ":7")
+		check(t, err)
+		out, err := network.Host("client").Net().Dial("tcp", "server:7")
+		check(t, err)
+		in, err := ln.Accept()
+		check(t, err)
+		for range 10 {
+			in.Write([]byte("?"))
+			out.Read(make([]byte, 1))
+			start := time.Now()
+			for range 5 {
+				out.Write([]byte("x"))
+			}
+			_, err = io.ReadFull(in, make([]byte, 5))
+			if took := time.Since(start); err != nil || took > 100*time.Microsecond {
+				t.Fatalf("the read returns %v after %v, want a little more than 50µs", err, took)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}

@@ -19,6 +19,8 @@ type Device struct {
 
 	// IsKnown is true if all other hosts have a static entry for this one. It then doesn't announce its
 	// address, because that timer would race with whatever the test does after a whole number of seconds.
+	// Only package ringtailtest sets it, so the host also avoids other races whose removal would change
+	// the runs of existing tests.
 	IsKnown bool
 }
 
