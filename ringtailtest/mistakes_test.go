@@ -65,6 +65,7 @@ var mistakes = []mistake{
 	{"localhost", `needs a name`, withConfig(core.Config{Name: "localhost"})},
 	{"own address", `leave HAL, .* unset`, withConfig(core.Config{Name: "a", Addrs: make([]netip.Prefix, 1)})},
 	{"own device", `leave HAL, .* unset`, withConfig(core.Config{Name: "a", HAL: "kernel:"})},
+	{"DHCP", `leave HAL, .* unset`, withConfig(core.Config{Name: "a", DHCP: true})},
 	{"own MTU", `set Link.MTU instead`, withConfig(core.Config{Name: "a", MTU: 100})},
 	{"bad setting", `host "a": .*vegas`, withConfig(core.Config{Name: "a", Congestion: "vegas"})},
 	{"open twice", `mistakes_test.go:\d+: .*already open; keep the result`, once(func(_ *testing.T, n *ringtailtest.Network) {
@@ -104,7 +105,11 @@ var mistakes = []mistake{
 			}
 		})
 	}},
-	{"leak", `(?s)stop them in t.Cleanup.*mistakes_test.go.*FAIL\n$`, once(func(*testing.T, *ringtailtest.Network) {
+	{"warning", `/seed=1 .*\n +time=\S+ level=WARN .*resets idle connections`, once(func(t *testing.T, n *ringtailtest.Network) {
+		provokeWarning(t, n, core.Config{Name: "client"})
+		t.Fail()
+	})},
+	{"leak", `(?s)stop them in t.Cleanup[^[]*\[select \(no cases\)[^[]*mistakes_test.go[^[]*FAIL\n$`, once(func(*testing.T, *ringtailtest.Network) {
 		go func() { select {} }()
 	})},
 	{"leak after a failure", `!\nFAIL\n$`, once(func(t *testing.T, _ *ringtailtest.Network) {
