@@ -13,7 +13,8 @@ import (
 // A Link describes the path from each host of a [Network] to each other host.
 //
 // The zero value is a perfect link that takes no time, so synctest.Wait waits until its packets have
-// arrived. On any other link, use time.Sleep to wait for them.
+// arrived. On any other link, use time.Sleep to wait for them. On the perfect link, Go's scheduler
+// decides the order of packets, so give the link a delay if its runs must repeat.
 type Link struct {
 	// Faults is a list such as "drop=1%,delay=20ms". It applies in both directions, so that example
 	// has a round trip of 40 ms. These are the keys:
@@ -26,7 +27,8 @@ type Link struct {
 	//
 	// Without a rate, each host sends at 1 Gbit/s, and its queue doesn't overflow. Without a burst, a
 	// connection loses at most two packets in a row in each direction, because a longer streak of bad
-	// luck would exceed the timeouts of correct programs.
+	// luck would exceed the timeouts of correct programs. UDP datagrams that exceed the MTU have no
+	// such limit, because any of their fragments can be lost.
 	Faults string
 
 	// MTU is the size of the largest IP packet, from 68 to 1,500 bytes. Zero means 1,500.
