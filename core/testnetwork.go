@@ -25,6 +25,8 @@ func (hostView) OnTestNetwork(c Config, link wrap.Faults, losses wrap.Rule, neig
 	return c
 }
 
+func (n testNetwork) isSet() bool { return n.neighbors != nil }
+
 func (n testNetwork) hasLink() bool { return n.link.Rate != 0 }
 
 // addLink wraps dev in the link's faults. seed is that of the host's own faults.

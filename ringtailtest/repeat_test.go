@@ -2,9 +2,11 @@ package ringtailtest_test
 
 import (
 	"io"
+	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/core"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/ringtailtest"
 )
@@ -117,6 +119,22 @@ func TestWritesWithoutAWaitArriveOnTime(t *testing.T) {
 				t.Fatalf("the read returns %v after %v, want a little more than 50µs", err, took)
 			}
 			time.Sleep(time.Second)
+		}
+	})
+}
+
+// The runs of existing tests include the announcements that the hosts of this package leave out.
+func TestOnlyHostsThatAreOpenedByHandAnnounce(t *testing.T) {
+	ringtailtest.Link{}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
+		byHand, err := core.Open(core.Config{HAL: "loopback:own", Faults: "off", Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}})
+		check(t, err)
+		defer byHand.Close()
+		host := network.Host("a")
+		time.Sleep(time.Minute)
+		for host, want := range map[*core.Host]uint64{byHand: 2, host: 0} {
+			if got := host.Stats().Interfaces[0].TxPackets; got != want {
+				t.Errorf("an idle host has sent %d frames, want %d", got, want)
+			}
 		}
 	})
 }

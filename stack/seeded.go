@@ -24,11 +24,11 @@ func (c *Config) seed() (seed uint64, isSeeded bool) {
 	return 0, false
 }
 
-// isKnown reports whether the host is on a [seeded.Device] that needs no announcements.
-func (c *Config) isKnown() bool {
+// avoidsTies reports whether the host is on a [seeded.Device] with AvoidsTies.
+func (c *Config) avoidsTies() bool {
 	return slices.ContainsFunc(c.Interfaces, func(i Interface) bool {
 		d, ok := hal.As[*seeded.Device](i.Device)
-		return ok && d.IsKnown
+		return ok && d.AvoidsTies
 	})
 }
 
@@ -46,9 +46,9 @@ func (e *engine) settle() {
 }
 
 // breakTie does the work that is due at this instant, which would otherwise race with the caller's next
-// step. It does so only on the hosts of package ringtailtest, so that other seeded hosts keep their runs.
+// step. It does nothing unless the host avoids ties.
 func (e *engine) breakTie() {
-	if e.cfg.isKnown() {
+	if e.cfg.avoidsTies() {
 		e.settle()
 	}
 }

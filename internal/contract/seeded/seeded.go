@@ -17,11 +17,10 @@ type Device struct {
 	hal.Device
 	Seed uint64
 
-	// IsKnown is true if all other hosts have a static entry for this one. It then doesn't announce its
-	// address, because that timer would race with whatever the test does after a whole number of seconds.
-	// Only package ringtailtest sets it, so the host also avoids other races whose removal would change
-	// the runs of existing tests.
-	IsKnown bool
+	// AvoidsTies keeps the host's background work from racing with what a test does at the same
+	// instant. Such a host doesn't announce its address, so its neighbours need static entries. Only
+	// package ringtailtest sets it, because it would change the runs of existing tests.
+	AvoidsTies bool
 }
 
 // Unwrap returns the wrapped device.
