@@ -188,6 +188,7 @@ func TestAfterReadableOnNetSockets(t *testing.T) {
 	defer l.Exit()
 	ln := must1((&api.ListenConfig{Net: l.Net(), NoNetSockets: true}).Listen(ctx, "tcp", ":0"))
 	const n = 100
+	runtime.GC() // while a collection frees their stacks, NumGoroutine counts the dead goroutines of earlier tests
 	before := runtime.NumGoroutine()
 	var peers [n]net.Conn
 	var ran [n]chan struct{}
