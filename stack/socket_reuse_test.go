@@ -189,12 +189,12 @@ func TestSocketThatOthersMayKnowIsNotReused(t *testing.T) {
 
 func TestCloseForReuseDeclines(t *testing.T) {
 	for name, prepare := range map[string]func(*socket){
-		"ready":               (*socket).wake,
-		"blocked":             func(s *socket) { s.blocked = true },
-		"not from a listener": func(s *socket) { s.isReusable = false },
-		"failed":              func(s *socket) { s.abort(syscall.ENETDOWN) },
-		"prompt":              func(s *socket) { s.e.loop.AllowDeferring(false) },
-		"draining":            func(s *socket) { s.e.drain.begun = true },
+		"ready":    (*socket).wake,
+		"blocked":  func(s *socket) { s.blocked = true },
+		"bound":    func(s *socket) { s.isReusable = false },
+		"failed":   func(s *socket) { s.abort(syscall.ENETDOWN) },
+		"prompt":   func(s *socket) { s.e.loop.AllowDeferring(false) },
+		"draining": func(s *socket) { s.e.drain.begun = true },
 	} {
 		p := newQuietPair(t)
 		s := p.reconnect()
