@@ -121,10 +121,15 @@ func runProgram(t *testing.T, seed uint64, tcp ...string) *program {
 	return p
 }
 
-// hasLostItsBuffer reports whether gVisor has leaked so much of the end's receive buffer that it receives no more
-// (docs/internals/upstream.md, "Data that end a handshake leak buffer space"). The endpoint then has nothing to read, and counts
-// more memory than its segments behind a gap have. Above half of the buffer a closed window stays closed, and above the
-// whole buffer all data are dropped.
+// hasLostItsBuffer reports whether gVisor has leaked so much of the end's receive buffer that it
+// receives no more. The endpoint then has nothing to read, and counts more memory than its segments
+// behind a gap have. Above half of the buffer a closed window stays closed, and above the whole
+// buffer all data are dropped.
+//
+// The leak happens when the final ACK of a handshake carries data, for example after the empty ACK
+// was lost. The buffer permanently loses as much space as that segment occupied. Upstream cause
+// (connect.go): synRcvdState enqueues the segment a second time. setOwner counts its memory twice,
+// but it is released only once. Proposed fix: Count a segment only if it has no owner yet.
 func (e *programEnd) hasLostItsBuffer() (lost bool) {
 	gvisorlink.Do(e.stack, func(s *netstack.Stack) {
 		for _, t := range s.RegisteredEndpoints() {

@@ -13,6 +13,27 @@ import (
 
 // BenchmarkRACK compares Ringtail's sender with gVisor's, with and without RACK: 2 MiB over
 // links of several kinds. The result is virtual time, so the figures are the same on every machine.
+// To see them, run:
+//
+//	go test ./sim -run '^$' -bench RACK -benchtime 1x
+//
+// The figures show three bugs in gVisor's pkg/tcpip/transport/tcp, none of which has a workaround.
+//
+// With RACK, jitter makes a transfer several times slower, although no packet is lost. Upstream
+// cause: rack.go widens the reordering window only after a DSACK (RFC 8985, section 6.2), but unlike
+// Linux, rcv.go never sends one. Proposed fix: Send DSACKs (RFC 2883).
+//
+// With RACK, an overflowing queue causes extra retransmissions and long timeouts, for an unknown
+// reason. A transfer can even stall forever, which testdata/golden/transfer-long.txt marks as "stands
+// still": the tail loss probe sends the FIN, a duplicate ACK comes back, and no timer is armed.
+// Probably Outstanding is 0 while data is unacknowledged, because lowering the path MTU restarts the
+// sender. Our watchdog doesn't end this stall, since it checks only senders in loss recovery.
+//
+// Reno often doubles its window in every round trip above the slow-start threshold, where RFC 5681,
+// section 3.1, allows it to grow by one segment. At 1 % loss, that makes it several times as fast as
+// a correct Reno. Upstream cause (reno.go): updateCongestionAvoidance reduces SndCAAckCount modulo
+// the window that it has just enlarged. The count therefore doesn't drop, and every further ACK
+// enlarges the window again. Proposed fix: Reduce the count modulo the old window.
 func BenchmarkRACK(b *testing.B) {
 	const ms, gigabit = time.Millisecond, 1_000_000_000
 	for _, link := range []struct {

@@ -13,6 +13,12 @@ import (
 )
 
 // A stack that forwards receives packets that fit the next link, also from a device with GSO packets.
+//
+// The race detector occasionally reports a bug of gVisor in any test that forwards IPv4: if another
+// goroutine reuses a packet's memory within a few instructions, the packet leaves with a wrong TTL.
+// We can't work around it, because gVisor owns the packet the whole time. Upstream cause
+// (network/ipv4/ipv4.go): forwardPacketWithRoute calls h.TTL() after DeepCopyForForwarding has freed
+// the header's memory. Proposed fix: Read the TTL before the copy, as network/ipv6/ipv6.go does.
 func TestForward(t *testing.T) {
 	if testenv.Race {
 		t.Skip("gVisor reads the TTL of a forwarded packet from freed memory: docs/internals/upstream.md")
