@@ -1,8 +1,10 @@
-// Package ringtail is a userspace TCP/IP stack for Go. A [Host] runs inside your process with its
-// own addresses, on a TAP device, an AF_XDP socket, a DPDK port or an in-memory link. It provides
-// net.Conn and net.Listener for existing code, and a completion-queue API modelled on Demikernel.
+// Package ringtail is a TCP/IP stack that runs inside your Go program. You write a service once,
+// then choose its network when you start it: an AF_XDP socket, a DPDK port, a TAP device or an
+// in-memory link. Existing code keeps using net.Conn and net.Listener. When you need more speed,
+// there's an event-loop server and a completion-queue API modeled on Demikernel's.
 //
-// [Open] starts a host from a [Config]. This program serves HTTP on a TAP device:
+// One running stack is called a [Host], and [Open] starts one. This program serves HTTP on a TAP
+// device:
 //
 //	host, err := ringtail.Open(ringtail.Config{
 //		HAL:    "tap:rt0?host=10.77.0.1/24", // the device; the kernel's end gets 10.77.0.1
@@ -15,27 +17,34 @@
 //	ln, err := host.Net().Listen("tcp", ":80") // a net.Listener
 //	http.Serve(ln, handler)
 //
-// To let the operator choose the device, fill the Config from the environment and from flags:
+// By default, a host behaves like another machine on the network. It has its own addresses and
+// routes, and sees only the packets that arrive on its device. This means that the kernel's
+// firewall doesn't protect it.
+//
+// # Choosing the network
+//
+// In a real service, leave the device and the addresses to whoever runs it. Fill the [Config] from
+// the environment and from flags, and the same binary will run on any device:
 //
 //	var cfg ringtail.Config
 //	err := cfg.FromEnv(os.LookupEnv)           // RINGTAIL_HAL, RINGTAIL_ADDR, …
 //	cfg.RegisterAllFlags("", flag.CommandLine) // --hal, --addr, …
 //	flag.Parse()
 //
-// By default, a host shares nothing with the kernel's network stack. It has its own addresses and
-// routes, receives only the packets of its device, and is not protected by the kernel's firewall.
-// In a pod or on a cloud machine, which has only one address, set RINGTAIL_HAL=packet:eth0 and
-// RINGTAIL_ADDR=kernel. The host then takes only the ports on which the program listens.
+// On your laptop, RINGTAIL_HAL=kernel: selects ordinary sockets, which need no privileges.
 //
-// In a test, get your hosts from [github.com/ringtail-net/ringtail/ringtailtest]. It connects them in
-// memory, in virtual time, by links that lose packets.
+// A pod or a cloud machine usually has no second address to give to the host. There, share the
+// kernel's address by setting RINGTAIL_HAL=packet:eth0 and RINGTAIL_ADDR=kernel. Ringtail then
+// handles the TCP ports that your program listens on, while the kernel keeps everything else.
 //
-// # The ten names that matter
+// In tests, get your hosts from package ringtailtest. It runs them in virtual time, on in-memory
+// links that lose packets.
 //
-// [Host] and [Config] are aliases, which go doc does not follow. Their methods and fields are
-// documented at [core.Host] and [core.Config]: run "go doc ringtail/core.Host.Ready", for example.
+// # Overview
 //
-//	Config                    what to open: the device (HAL), and its addresses (Addrs or KernelAddrs)
+// Most programs need only these names:
+//
+//	Config                    what to open: the device (HAL) and its addresses (Addrs or KernelAddrs)
 //	Config.RegisterAllFlags   fill a Config from flags
 //	Config.FromEnv            fill a Config from RINGTAIL_ variables
 //	Open                      start a host
@@ -43,28 +52,41 @@
 //	Host.Net                  Listen, ListenPacket and DialContext, as in package net
 //	Host.LibOS                the queue API
 //	Host.Stats                connections, routes and dropped packets
-//	Host.Shutdown             finish the connections before the process exits
+//	Host.Shutdown             let the connections finish before the process exits
 //	ringtailtest.Run          run a test on a bad network, in virtual time
 //
-// # Where to read on
+// Host and Config are aliases of [core.Host] and [core.Config], so look in package core for their
+// methods and fields:
 //
-// This package links every driver except WireGuard; DPDK and RDMA also need their build tags. For a
-// smaller binary, use package core and import only the drivers that you need.
+//	go doc ringtail/core.Host.Ready
 //
-// The other packages that programs use most are:
+// # Related packages
 //
-//   - [github.com/ringtail-net/ringtail/api]: the net API ([core.Host.Net]) and the queue API
-//     ([core.Host.LibOS]). A program can use both at once.
-//   - [github.com/ringtail-net/ringtail/server]: a TCP service that is one function, on an event
-//     loop for each core.
-//   - [github.com/ringtail-net/ringtail/sim]: deterministic tests of a cluster, with partitions,
-//     routers, crashes and disks.
-//   - [github.com/ringtail-net/ringtail/gateway]: a userspace router for virtual machines and
+// To write a service:
+//
+//   - [github.com/ringtail-net/ringtail/api] documents the net API and the queue API. You can use
+//     both on one host.
+//   - [github.com/ringtail-net/ringtail/server] turns one function into a TCP server, with an event
+//     loop on each core.
+//
+// To test and debug it:
+//
+//   - [github.com/ringtail-net/ringtail/ringtailtest] tests a service on a bad network.
+//   - [github.com/ringtail-net/ringtail/sim] tests a whole cluster deterministically, with
+//     partitions, routers, crashes and disks.
+//   - [github.com/ringtail-net/ringtail/debug] serves a running host's connection tables, metrics
+//     and packet captures.
+//
+// For special needs:
+//
+//   - [github.com/ringtail-net/ringtail/core] makes your binary smaller, because you import only
+//     the drivers you use. Package ringtail links all of them except WireGuard, although DPDK and
+//     RDMA also need their build tags.
+//   - [github.com/ringtail-net/ringtail/stack] builds hosts with several interfaces or static
+//     routes.
+//   - [github.com/ringtail-net/ringtail/gateway] is a userspace router for virtual machines and
 //     sandboxes.
-//   - [github.com/ringtail-net/ringtail/debug]: connection tables, metrics and packet captures of a
-//     running host.
-//   - [github.com/ringtail-net/ringtail/stack]: hosts with several interfaces or static routes.
-//   - [github.com/ringtail-net/ringtail/hal]: the interface that device drivers implement.
+//   - [github.com/ringtail-net/ringtail/hal] is the interface that device drivers implement.
 package ringtail
 
 import "github.com/ringtail-net/ringtail/core"
@@ -134,7 +156,7 @@ var ErrConfig = core.ErrConfig
 // Open opens the device that c names and starts a host on it. The caller must close the host. Open
 // does not wait for the network; call Host.Ready for that. All errors wrap [ErrConfig].
 //
-// Open is [core.Open] with all portable drivers linked. WireGuard needs a separate import of
+// Open is [core.Open] with all drivers except WireGuard linked. To add that one, import
 // [github.com/ringtail-net/ringtail/hal/wgquick].
 func Open(c Config) (*Host, error) { return core.Open(c) }
 
