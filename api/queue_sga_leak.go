@@ -24,6 +24,9 @@ type Leak struct {
 //	for _, leak := range lib.Leaks() {
 //		t.Errorf("%d bytes were not freed, from\n%s", leak.Bytes, leak.Stack)
 //	}
+//
+// Leaks lists only the arrays of l itself. If you use [LibOS.PerCore] or [LibOS.NewLibOS], call it
+// on each LibOS that they returned.
 func (l *LibOS) Leaks() []Leak {
 	t := &l.ownedSGAs
 	t.mu.Lock()

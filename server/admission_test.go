@@ -76,7 +76,7 @@ func TestStalledJobsGiveUpTheirRequests(t *testing.T) {
 	})
 }
 
-// The stalled requests want a quarter more than the 32 MiB that the package's comment allows them.
+// The stalled requests want a quarter more than the 32 MiB that limits.md allows them.
 func TestStalledMediumRequestsHaveABound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var peak atomic.Int64
