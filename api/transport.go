@@ -58,28 +58,29 @@ var (
 	ErrDeadlock = errors.New("api: all wait and nothing can ever happen")
 )
 
-// A Patient is a [Turner] that polls its devices by itself, starting about a millisecond after the
-// last Sleep. A leader may therefore return without promoting another waiting goroutine. On other
-// Turners, one goroutine is in Sleep for as long as any goroutine waits.
+// Patient is implemented by a [Turner] that has a background poller, which takes over the devices
+// about a millisecond after the last Sleep. The leader can then return without promoting another
+// waiting goroutine. On other Turners, one goroutine stays in Sleep for as long as any goroutine is
+// waiting.
 type Patient interface {
-	// Patient reports whether the transport does so. It must return false if the transport may run in
-	// virtual time, which stands still while a goroutine waits for a mutex.
+	// Patient reports whether the transport has such a poller. It must return false if the
+	// transport may run in virtual time, which stands still while a goroutine waits for a mutex.
 	Patient() bool
 }
 
-// A Batcher is a [Transport] for which several ops cost less together than one after the other. It
-// executes them in as few turns as it can, and what they send leaves together.
+// Batcher is implemented by a [Transport] that can submit several operations at once, in as few
+// turns as possible, and transmit their packets in one burst.
 type Batcher interface {
-	// SubmitAll is Submit of each op, in order. It does not keep the slice.
+	// SubmitAll is like calling Submit for each op, in order. It does not keep the slice.
 	SubmitAll(ops []*Op)
 }
 
 // A Poster is a [Transport] that can leave an op for a later turn. The APIs post an op instead of
 // submitting it if more ops follow before the caller waits.
 type Poster interface {
-	// Post queues op for a later turn, or executes it at once if waiting would not help. Ops that are
-	// posted one after the other are executed together, and what they send leaves together. The first
-	// of them waits only for a moment, if a processor is free.
+	// Post queues op for a later turn, or executes it at once if waiting would not help. Ops that
+	// are posted in a row are executed together, and their packets are sent in one burst. If a CPU
+	// is free, a posted op is delayed by at most a millisecond.
 	Post(op *Op)
 
 	// RunPosted executes the posted ops that still wait.

@@ -9,7 +9,18 @@ import "gvisor.dev/gvisor/pkg/tcpip/stack"
 // host with SYNs or pings, or whose packets the host forwards. In the backlog, the resulting
 // packets would keep it from ever being empty, and every connection would wait for that. They wait
 // in two shares instead. A share uses the room that the host leaves in the device, and earns a
-// place in the backlog in proportion to the bytes that the host sends.
+// place in the backlog in proportion to the bytes that the host sends. A share serves its
+// peers, or pairs of addresses, in turn. When it is full, it drops the oldest packet of the one
+// that has queued the most.
+//
+// A flood therefore delays a segment of an established connection by no more than the time that the
+// link needs to send the device's own queue plus 16 KiB. What it does to new clients depends on its
+// source:
+//
+//   - During a flood from one address they still connect, although one in 24 has to repeat its SYN.
+//   - During a flood from forged addresses, and for half a second afterwards, their SYN-ACKs
+//     compete with those for the flood. ARP and neighbor discovery replies don't compete with other
+//     replies.
 
 // A share is a queue of packets that is entitled to a part of a full device.
 type share struct {
