@@ -1,5 +1,8 @@
-// Package ringtailtest tests a service on a bad network. The network is in memory and its time is
-// virtual, so a test of a one-minute timeout takes milliseconds, and needs no privileges.
+// Package ringtailtest shows you how your service behaves on a bad network. It runs your code over
+// real TCP on links that lose, delay and split packets. The network is in memory and needs no
+// privileges. Time is virtual, so a one-minute timeout passes in milliseconds.
+//
+// Pass your test to [Run], and open your sockets on the hosts of its [Network]:
 //
 //	func TestService(t *testing.T) {
 //		ringtailtest.Run(t, func(t *testing.T, network *ringtailtest.Network) {
@@ -10,27 +13,29 @@
 //		})
 //	}
 //
-// [Run] calls your function many times, on links that lose packets or split messages. Each call gets
-// a new [Network], whose hosts can dial each other by name. Your code must open its sockets on these
-// hosts: Net returns an *api.Net, which has Listen, ListenPacket, Dial and DialContext, just like
-// package net. To choose the faults yourself, use a [Link]:
+// A host's Net stands in for package net, with the usual Listen, ListenPacket, Dial and
+// DialContext. Hosts can dial each other by name.
+//
+// Run calls your function many times, each time on a fresh network with different faults. To choose
+// the faults yourself, use a [Link]:
 //
 //	ringtailtest.Link{Faults: "drop=1%,delay=40ms", Seeds: 1000}.Run(t, test)
 //
-// # Writing a test
+// # Virtual time
 //
-// Your function runs in a [testing/synctest] bubble, which brings a few rules:
+// Your function runs in a [testing/synctest] bubble, where the clock jumps ahead whenever all
+// goroutines are waiting. Sleep as much as you like; it costs nothing. In return, there are three
+// rules:
 //
-//   - Create hosts, channels and timers inside the function, and don't share them between runs.
-//   - Time passes only while every goroutine waits. Use time.Sleep freely; it costs nothing.
-//   - Call t.Run and t.Parallel outside of the function.
-//   - Let your goroutines exit. After the function returns, t.Context is canceled, your cleanups run,
-//     and the hosts are closed, which ends every pending Accept and Read. Whatever still runs a
-//     minute later fails the test.
+//   - Create your hosts, channels and timers inside the function. They can't be shared between runs.
+//   - Call t.Run and t.Parallel outside the function.
+//   - Let your goroutines exit. When the function returns, t.Context is canceled, your cleanups
+//     run, and the hosts close, which unblocks every Accept and Read. A goroutine that's still
+//     there a minute later fails the test.
 //
 // # Outages
 //
-// A host is a *ringtail.Host, so you can cut it off, crash it and restart it. Use a link without
+// Each host is a *ringtail.Host, which you can cut off, close and open again. Use a link without
 // losses for this, so that only your outage can cause a timeout:
 //
 //	ringtailtest.Link{Faults: "delay=1ms"}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
@@ -42,31 +47,33 @@
 //		server = network.Host("server") // restarted, with the same address and no listeners
 //	})
 //
-// TCP backs off during an outage, so a connection can take as long again to recover. Check how soon
-// your client gives up too, or the test won't notice a missing deadline. SetFaults accepts the keys of
-// Link.Faults, and fails the test if you mistype one.
+// SetFaults takes the same keys as Link.Faults, and fails the test if you mistype one.
 //
-// Close ends only the host's sockets. To simulate a crash, also stop the server's goroutines and
-// discard its state, and then start it again on the new host. For a power failure, cut the host off
-// before you close it, so that its resets are lost. If you need a partition between two particular
-// hosts, IPv6, routers or disks, use package sim.
+// Close only closes the host's sockets. For a realistic crash, also stop your server's goroutines
+// and throw away its state before you start it on the new host. For a power failure, cut the host
+// off first, so that its clients never see the resets.
+//
+// During an outage, check how soon your client gives up, or you won't notice a missing deadline.
+// Afterwards, be patient: TCP has been backing off, and may need as long to recover as the outage
+// lasted.
 //
 // # When a test fails
 //
-// The failure names a subtest, such as TestService/long/seed=14. Pass that name to go test -run, and
-// the link loses the same packets again. With -v -artifacts, each host writes a packet capture, and go
-// test prints the directory. If one of your goroutines panics, -v also shows which subtest was running.
+// The failure names a subtest, such as TestService/long/seed=14. Pass that name to go test -run,
+// and the link loses the same packets again. Add -v -artifacts to get a packet capture from each
+// host; go test prints the directory.
 //
-// A test that hangs fails after an hour of virtual time, and tells you where it was waiting. Its hosts
-// are then closed, so that the waiting call returns. If that doesn't end the test, it panics.
-//
-// A run repeats exactly as long as Go's scheduler has no say in it. If several goroutines send at the
-// same instant, as they do in HTTP/2 and gRPC, use "ringtail sim test" in place of "go test". That
-// command can also search for races, by preempting your goroutines:
+// If the failure doesn't come back, it probably depends on Go's scheduler. That happens when
+// several goroutines send at the same instant, as they do in HTTP/2 and gRPC. Replace "go test"
+// with "ringtail sim test", which seeds the scheduler too. The same command can search for races by
+// interrupting your goroutines:
 //
 //	ringtail sim test -sim.all -sim.realism=4 . -sim.runs=100
 //
-// If the search blames lost packets, it prints a seed for each host. Pass those to [Network.Open] to
-// repeat the failure under plain go test. Another release of Ringtail may lose other packets for the
-// same seed.
+// You don't have to guard against hangs. After an hour of virtual time, the test fails and tells
+// you where it was waiting. Its hosts are then closed to unblock it, and if even that doesn't end
+// the test, it panics.
+//
+// If you need IPv6, routers, disks, or a partition between two particular hosts, use package sim.
+// docs/guides/sim.md introduces both packages.
 package ringtailtest

@@ -38,6 +38,9 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 //   - Under "ringtail sim test", the seed preempts the program's goroutines before they lock a mutex
 //     or use a channel, for up to 4 ms of virtual time.
 //   - A sync of one file no longer protects every rename from a crash; see [File.Sync].
+//   - Under "ringtail sim test" on Linux, time passes while an empty loop polls with a function such as
+//     atomic.LoadInt32. If your loop also counts or computes, use a type such as atomic.Int32, or the
+//     loop will stop virtual time.
 //
 // Level 2 adds the following:
 //
@@ -56,12 +59,14 @@ var latestDate = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 //   - The seed also preempts goroutines after a go statement or a sleep, and at WaitGroup, Cond, Once, the
 //     cancellation of a context, and the methods of timers. The delays of one seed range from nanoseconds to 4 ms.
 //   - Each iteration over a map may have another order.
-//   - A loop that polls a channel, a mutex or an atomic value lets time pass: about 1 µs for each operation.
+//   - A loop that polls a channel, a mutex or an atomic value lets time pass. Each operation takes
+//     20 ns at first, so that a loop with real work meets its deadlines, and 1 µs after four million.
 //
 // Level 4 adds the following, under "ringtail sim test":
 //
 //   - A goroutine may start late, also one of time.AfterFunc, context.AfterFunc or WaitGroup.Go. It
-//     may wake late from a channel, a select or a type of package sync.
+//     may wake late from a channel, a select or a type of package sync. Neither happens where a
+//     preemption takes no time, as in most of a test's own synctest bubbles under -sim.all.
 //   - The seed also preempts the functions that package server calls, such as a Handler.
 //
 // A later release adds new faults under a new level, so it does not change which faults the seeds
