@@ -14,7 +14,7 @@ import (
 
 // Two hosts are connected by a wire in memory.
 func Example() {
-	open := func(addr string) *stack.Host {
+	open := func(addr string) *api.LibOS {
 		dev, err := hal.Open("loopback:lan")
 		if err != nil {
 			log.Fatal(err)
@@ -26,13 +26,13 @@ func Example() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		return h
+		return api.New(h, api.Config{})
 	}
 	server, client := open("10.0.0.1/24"), open("10.0.0.2/24")
-	defer server.Close()
-	defer client.Close()
+	defer server.Exit()
+	defer client.Exit()
 
-	l, err := api.New(server, api.Config{}).Net().Listen("tcp", ":7")
+	l, err := server.Net().Listen("tcp", ":7")
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func Example() {
 		io.Copy(c, c)
 	}()
 
-	c, err := api.New(client, api.Config{}).Net().Dial("tcp", "10.0.0.1:7")
+	c, err := client.Net().Dial("tcp", "10.0.0.1:7")
 	if err != nil {
 		log.Fatal(err)
 	}

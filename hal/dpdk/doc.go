@@ -64,10 +64,10 @@
 // # Resets
 //
 // If a NIC's driver asks for a reset, the device resets the NIC and restores its settings. The link
-// is down meanwhile, and frames on loan stay valid. The device fails if the NIC is removed, or if
-// the reset keeps failing for 30 s. Close waits at most half a second for a driver that is in the
-// middle of a reset. The port is then closed in the background, and cannot be opened again until
-// that is done.
+// is down meanwhile, but connections survive, and frames on loan stay valid. The device fails if the
+// NIC is removed, or if the reset keeps failing for 30 s. Close waits at most half a second for a
+// driver that is in the middle of a reset. The port is then closed in the background, and cannot be
+// opened again until that is done.
 //
 // # Bonds
 //
