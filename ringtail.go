@@ -1,10 +1,10 @@
-// Package ringtail is a TCP/IP stack that runs inside your Go program. You write a service once,
-// then choose its network when you start it: an AF_XDP socket, a DPDK port, a TAP device or an
-// in-memory link. Existing code keeps using net.Conn and net.Listener. When you need more speed,
-// there's an event-loop server and a completion-queue API modeled on Demikernel's.
+// Package ringtail is a userspace TCP/IP stack that runs inside your Go program. You write a
+// service once, then choose its network when you start it: an AF_XDP socket, a DPDK port, a TAP
+// device or an in-memory link. Existing code keeps using net.Conn and net.Listener. When you need
+// more speed, there's an event-loop server, and an asynchronous queue API modeled on Demikernel's.
 //
-// One running stack is called a [Host], and [Open] starts one. This program serves HTTP on a TAP
-// device:
+// One running stack is called a [Host], and [Open] starts one. You name its network device in
+// Config.HAL (for hardware abstraction layer). This program serves HTTP on a TAP device:
 //
 //	host, err := ringtail.Open(ringtail.Config{
 //		HAL:    "tap:rt0?host=10.77.0.1/24", // the device; the kernel's end gets 10.77.0.1
@@ -17,9 +17,9 @@
 //	ln, err := host.Net().Listen("tcp", ":80") // a net.Listener
 //	http.Serve(ln, handler)
 //
-// By default, a host behaves like another machine on the network. It has its own addresses and
-// routes, and sees only the packets that arrive on its device. This means that the kernel's
-// firewall doesn't protect it.
+// By default, a host shares nothing with the kernel's network stack, so the kernel's firewall
+// doesn't protect it. Like another machine on the network, it has its own addresses and routes, and
+// sees only the packets that arrive on its device.
 //
 // # Choosing the network
 //
@@ -31,11 +31,12 @@
 //	cfg.RegisterAllFlags("", flag.CommandLine) // --hal, --addr, …
 //	flag.Parse()
 //
-// On your laptop, RINGTAIL_HAL=kernel: selects ordinary sockets, which need no privileges.
+// On your laptop, set RINGTAIL_HAL="kernel:" (with the colon) to use ordinary sockets, which need
+// no privileges.
 //
-// A pod or a cloud machine usually has no second address to give to the host. There, share the
-// kernel's address by setting RINGTAIL_HAL=packet:eth0 and RINGTAIL_ADDR=kernel. Ringtail then
-// handles the TCP ports that your program listens on, while the kernel keeps everything else.
+// A pod or a cloud machine usually has only one IP address, which the kernel already uses. To share
+// that address, set RINGTAIL_HAL="packet:eth0" and RINGTAIL_ADDR="kernel". Ringtail then handles
+// the TCP ports that your program listens on, while the kernel keeps everything else.
 //
 // In tests, get your hosts from package ringtailtest. It runs them in virtual time, on in-memory
 // links that lose packets.
@@ -55,8 +56,8 @@
 //	Host.Shutdown             let the connections finish before the process exits
 //	ringtailtest.Run          run a test on a bad network, in virtual time
 //
-// Host and Config are aliases of [core.Host] and [core.Config], so look in package core for their
-// methods and fields:
+// Host and Config are aliases of [core.Host] and [core.Config]. Because go doc doesn't follow
+// aliases, look in package core for their methods and fields:
 //
 //	go doc ringtail/core.Host.Ready
 //
@@ -67,7 +68,7 @@
 //   - [github.com/ringtail-net/ringtail/api] documents the net API and the queue API. You can use
 //     both on one host.
 //   - [github.com/ringtail-net/ringtail/server] turns one function into a TCP server, with an event
-//     loop on each core.
+//     loop for each CPU that the host uses.
 //
 // To test and debug it:
 //
@@ -79,9 +80,9 @@
 //
 // For special needs:
 //
-//   - [github.com/ringtail-net/ringtail/core] makes your binary smaller, because you import only
-//     the drivers you use. Package ringtail links all of them except WireGuard, although DPDK and
-//     RDMA also need their build tags.
+//   - [github.com/ringtail-net/ringtail/core] makes your binary smaller, by letting you choose
+//     which device drivers to import. Package ringtail includes every driver except WireGuard. To
+//     enable the DPDK or RDMA driver, you must also set its build tag.
 //   - [github.com/ringtail-net/ringtail/stack] builds hosts with several interfaces or static
 //     routes.
 //   - [github.com/ringtail-net/ringtail/gateway] is a userspace router for virtual machines and

@@ -2,7 +2,8 @@
 // real TCP on links that lose, delay and split packets. The network is in memory and needs no
 // privileges. Time is virtual, so a one-minute timeout passes in milliseconds.
 //
-// Pass your test to [Run], and open your sockets on the hosts of its [Network]:
+// Pass your test function to [Run]. The function receives a [Network] of hosts, each of which acts
+// as a separate machine:
 //
 //	func TestService(t *testing.T) {
 //		ringtailtest.Run(t, func(t *testing.T, network *ringtailtest.Network) {
@@ -13,8 +14,9 @@
 //		})
 //	}
 //
-// A host's Net stands in for package net, with the usual Listen, ListenPacket, Dial and
-// DialContext. Hosts can dial each other by name.
+// Your code must open its sockets on these hosts, rather than with package net. A host's Net method
+// returns an *api.Net, which has the usual Listen, ListenPacket, Dial and DialContext. Hosts can
+// dial each other by name.
 //
 // Run calls your function many times, each time on a fresh network with different faults. To choose
 // the faults yourself, use a [Link]:
@@ -24,19 +26,20 @@
 // # Virtual time
 //
 // Your function runs in a [testing/synctest] bubble, where the clock jumps ahead whenever all
-// goroutines are waiting. Sleep as much as you like; it costs nothing. In return, there are three
+// goroutines are waiting. Sleep as much as you like; it costs nothing. The bubble imposes three
 // rules:
 //
 //   - Create your hosts, channels and timers inside the function. They can't be shared between runs.
 //   - Call t.Run and t.Parallel outside the function.
 //   - Let your goroutines exit. When the function returns, t.Context is canceled, your cleanups
-//     run, and the hosts close, which unblocks every Accept and Read. A goroutine that's still
-//     there a minute later fails the test.
+//     run, and the hosts close, which unblocks every Accept and Read. A goroutine that still hasn't
+//     exited a minute later fails the test.
 //
 // # Outages
 //
-// Each host is a *ringtail.Host, which you can cut off, close and open again. Use a link without
-// losses for this, so that only your outage can cause a timeout:
+// Each host is a *ringtail.Host. To test an outage, you can cut it off from the network, or close
+// it and open it again. Use a link that loses no packets, so that only your outage can cause a
+// timeout:
 //
 //	ringtailtest.Link{Faults: "delay=1ms"}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
 //		server := network.Host("server")
@@ -47,32 +50,38 @@
 //		server = network.Host("server") // restarted, with the same address and no listeners
 //	})
 //
-// SetFaults takes the same keys as Link.Faults, and fails the test if you mistype one.
+// SetFaults uses the same syntax as Link.Faults, and fails the test if you mistype a key.
 //
 // Close only closes the host's sockets. For a realistic crash, also stop your server's goroutines
-// and throw away its state before you start it on the new host. For a power failure, cut the host
-// off first, so that its clients never see the resets.
+// and throw away its state before you start the server again on the new host. For a power failure,
+// cut the host off before you close it, so that its clients never see the resets.
 //
-// During an outage, check how soon your client gives up, or you won't notice a missing deadline.
-// Afterwards, be patient: TCP has been backing off, and may need as long to recover as the outage
-// lasted.
+// During an outage, assert that your client gives up within the time you expect. Otherwise a client
+// that never sets a deadline could still pass. After the outage, give your connections time to
+// recover. Because TCP backs off, recovery can take as long as the outage did.
 //
 // # When a test fails
 //
 // The failure names a subtest, such as TestService/long/seed=14. Pass that name to go test -run,
-// and the link loses the same packets again. Add -v -artifacts to get a packet capture from each
-// host; go test prints the directory.
+// and the link loses the same packets again, provided that you use the same release of Ringtail.
+//
+// Add -v -artifacts to get a packet capture from each host; go test prints where it saved them. If
+// one of your goroutines panics, -v also shows which subtest was running.
 //
 // If the failure doesn't come back, it probably depends on Go's scheduler. That happens when
 // several goroutines send at the same instant, as they do in HTTP/2 and gRPC. Replace "go test"
-// with "ringtail sim test", which seeds the scheduler too. The same command can search for races by
-// interrupting your goroutines:
+// with "ringtail sim test", which seeds the scheduler too.
+//
+// That command can also search for races. With -sim.all, it runs each test under a simulator that
+// interrupts your goroutines, at different points for each seed. Add -sim.realism=4 for the most
+// thorough search, and -sim.runs to set the number of seeds. The package (here ".") must come
+// before -sim.runs:
 //
 //	ringtail sim test -sim.all -sim.realism=4 . -sim.runs=100
 //
 // You don't have to guard against hangs. After an hour of virtual time, the test fails and tells
-// you where it was waiting. Its hosts are then closed to unblock it, and if even that doesn't end
-// the test, it panics.
+// you where it was waiting. Run then closes the hosts to unblock your function. If the function
+// still doesn't return, the test binary panics.
 //
 // If you need IPv6, routers, disks, or a partition between two particular hosts, use package sim.
 // docs/guides/sim.md introduces both packages.

@@ -1,9 +1,11 @@
 // Package sim tests distributed programs on a simulated network, where you can lose packets,
-// partition a cluster or cut a machine's power. A seed decides every fault, so a failure that you
-// have seen once can be repeated byte for byte. Time is virtual: hours pass in milliseconds.
+// partition a cluster or cut a machine's power. Time is virtual: hours pass in milliseconds. A seed
+// decides every fault, so you can repeat a failure byte for byte. If the failure also depends on
+// Go's scheduler, you will need the command "ringtail sim test" to repeat it (see the last
+// section).
 //
-// The hosts run Ringtail's real TCP and UDP. Any code that accepts a net.Conn, a listener or a
-// dialer runs on them unchanged:
+// The simulated machines, called hosts, run Ringtail's real TCP and UDP. Any code that accepts a
+// net.Conn, a listener or a dialer runs on them unchanged:
 //
 //	func TestOrders(t *testing.T) {
 //		sim.Test(t, func(w *sim.World) {
@@ -17,14 +19,16 @@
 //	}
 //
 // A [World] is one simulation: a network, its hosts and their clock. Begin every test with
-// [World.SetRealism], which makes the hosts misbehave as real machines do.
+// [World.SetRealism], and pass it the highest level, 4. The default is 0. Higher levels let the
+// simulator inject more of the faults that real machines have, such as full disks and paused
+// programs.
 //
 // If you only have one service and its clients, start with package ringtailtest. It's simpler.
 //
 // # Breaking things
 //
-// Each [Host] is plugged into a [Switch] by a [Cable], and the hosts find each other by name. From
-// there, you can:
+// Each [Host] is plugged into a [Switch] by a [Cable]. By default, the hosts get the addresses
+// 10.0.0.1, 10.0.0.2 and so on, and can dial each other by name. Your test can:
 //
 //   - make a cable slow or lossy with a [Link], or unplug it with [Cable.Cut];
 //   - split the network with [World.Partition], or block one direction with [World.Block];
@@ -34,8 +38,11 @@
 //   - schedule a fault with [World.At], or let [World.Chaos] inject faults at random.
 //
 // To test recovery, give the host a Program in its [HostConfig]. The program stops when the host
-// crashes, and restarts with it. Even a server that uses packages net and os directly, such as
-// etcd, can be a host's program; see [Main].
+// crashes, and starts again when the host restarts.
+//
+// You can even test code that uses packages net and os directly, such as etcd. For a server, use
+// [Main] to turn it into a Program. For a client, call it inside [Host.Do]. Both Main and Do
+// require "ringtail sim test".
 //
 // # Finding a bug
 //
@@ -46,36 +53,43 @@
 //	go test -sim.continue …          # go on after a failure, and list the distinct failures
 //	go test -sim.report=FILE.html    # draw the messages around the failure
 //
-// A failing test prints the command that repeats it. It also saves a packet capture for Wireshark,
-// and a file of the faults that were injected, which are called decisions. Pass that file to
-// -sim.shrink to find the few decisions that the failure really needs. [Replay] turns the result
-// into a regression test.
+// A failing test prints the command that repeats it. It also saves a packet capture for Wireshark
+// and a decisions file. Each decision is one fault that the simulator decided to inject, such as
+// dropping a particular packet. Run the test with -sim.replay=FILE to inject exactly the faults in
+// that file, or with -sim.shrink=FILE to find the few that the failure really needs. [Replay] turns
+// the shrunk file into a regression test.
 //
-// If no seed fails, use [World.Sometimes] to check that the search reaches the cases that you care
-// about.
+// If no seed fails, use [World.Sometimes] to check that at least some seeds reach the cases that
+// you care about, such as a retry.
 //
 // # Virtual time
 //
-// [Test] runs your function in a [testing/synctest] bubble. Package time follows the virtual clock,
-// which jumps to the next event whenever all goroutines are blocked. Inside the function, use
-// World.T in place of t, and don't wait for anything outside the world, such as a real socket.
+// [Test] runs your function in a [testing/synctest] bubble. There, time.Now and all timers follow a
+// virtual clock, which jumps to the next event whenever all goroutines are blocked. Inside the
+// function, use w.T rather than the test's own t. Don't wait for anything outside the world, such
+// as a real socket.
 //
-// To simulate a single-goroutine program on the queue API, even outside a test, use [New].
+// To run a simulation outside a test, create the world with [New] and advance its clock yourself.
+// Such a world is meant for programs that have a single goroutine and use the queue API of package
+// api.
 //
 // # When to use ringtail sim test
 //
 // Under plain go test, the seed controls the network but not Go's runtime. You'll notice that in
 // two ways:
 //
-//   - Runs can differ if they depend on the order of goroutines, on select, on map iteration or on
-//     math/rand/v2. [Verify] checks whether yours do.
-//   - Virtual time stops if a goroutine waits for a mutex whose holder is waiting for the network,
-//     as happens in net/rpc and HTTP/2. The process then exits with a report.
+//   - The same seed can give different runs if your program depends on goroutine scheduling,
+//     select, map iteration order or math/rand/v2. [Verify] checks whether your runs repeat.
+//   - Virtual time stops if one goroutine holds a mutex while it waits for the network, and another
+//     goroutine waits for that mutex. This happens in net/rpc and HTTP/2. The process then exits
+//     with a report.
 //
-// The command "ringtail sim test" cures both. It takes the same arguments as go test, but builds
-// your test with a patched runtime that obeys the seed. Use it for code that you don't control, and
-// whenever you call [Main] or [Host.Do]. The same seed gives different runs under the two commands,
-// so repeat a failure with the command that found it.
+// The command "ringtail sim test" solves both problems. It takes the same arguments as go test, but
+// builds your test with a patched runtime that obeys the seed. Use this command if your test
+// includes code that you don't control, since such code may have either problem.
+//
+// Always repeat a failure with the command that found it, because the two commands produce
+// different runs from the same seed.
 //
 // For a worked example, see docs/guides/sim.md. docs/reference/sim.md lists all flags and faults,
 // and says exactly what a seed controls.
