@@ -57,8 +57,8 @@ A TCP route can have these options:
                                refuse connections without one. Anyone who can
                                reach the port can then claim any client address.
 
-TCP half-closes and resets are passed on to the other side. A load balancer's health check
-that connects but sends no request ends with a reset, which the proxy counts as failed.
+TCP half-closes and resets are passed on to the other side. With accept-proxy, a health
+check that connects without sending a PROXY header is reset, and counts as failed.
 
 The datagrams of one client form a UDP session, which expires when it has been idle for
 --udp-idle. All datagrams of one SOCKS client are sent from one port of the host, and any
