@@ -16,7 +16,7 @@ import (
 
 const (
 	backlog     = 4096
-	maxAccepts  = 64 // a single accept would wait behind the completions of all busy clients
+	maxAccepts  = 64 // pending at once; with only one, a busy loop would admit new clients slowly
 	acceptPause = 100 * time.Millisecond
 )
 

@@ -28,7 +28,9 @@ func serve(ctx context.Context, lib *api.LibOS, addr netip.AddrPort, ready func(
 	if err := lib.Listen(ln, 4096); err != nil {
 		return err
 	}
-	for range 64 { // a single accept would wait behind the completions of all busy clients
+	// Keep 64 accepts pending, so that a busy server can admit many new clients at once. With only
+	// one, each new client would have to wait for the loop to serve all busy connections again.
+	for range 64 {
 		lib.Accept(ln)
 	}
 	ready()
