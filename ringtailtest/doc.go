@@ -68,9 +68,8 @@
 // Add -v -artifacts to get a packet capture from each host; go test prints where it saved them. If
 // one of your goroutines panics, -v also shows which subtest was running.
 //
-// If the failure doesn't come back, it probably depends on Go's scheduler. That happens when
-// several goroutines send at the same instant, as they do in HTTP/2 and gRPC. Replace "go test"
-// with "ringtail sim test", which seeds the scheduler too.
+// If the failure doesn't come back, it probably depends on Go's scheduler. Replace "go test" with
+// "ringtail sim test", which seeds the scheduler too.
 //
 // That command can also search for races. With -sim.all, it runs each test under a simulator that
 // interrupts your goroutines, at different points for each seed. Add -sim.realism=4 for the most

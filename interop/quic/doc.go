@@ -12,7 +12,7 @@
 //
 // quic-go uses batching, segmentation offload, ECN and path MTU discovery only on sockets with a
 // file descriptor, which Ringtail's sockets do not have. It therefore sends packets one at a time,
-// with the size Config.InitialPacketSize (1280 bytes by default). Raise that only if you know the
-// MTU of every path: with 1452, clients behind a VPN cannot connect. quic-go can set the socket's
-// buffer sizes, and a test checks that it prints no warning about them.
+// with the size Config.InitialPacketSize (1280 bytes by default). Before you raise that, read
+// docs/reference/differences.md, "Libraries". quic-go can set the socket's buffer sizes, and a test
+// checks that it prints no warning about them.
 package quic
