@@ -56,8 +56,8 @@
 // A failing test prints the command that repeats it. It also saves a packet capture for Wireshark
 // and a decisions file. Each decision is one fault that the simulator decided to inject, such as
 // dropping a particular packet. Run the test with -sim.replay=FILE to inject exactly the faults in
-// that file, or with -sim.shrink=FILE to find the few that the failure really needs. [Replay] turns
-// the shrunk file into a regression test.
+// that file, or with -sim.shrink=FILE to find the few that the failure really needs. Shrinking
+// saves those few in a new file, which the function [Replay] turns into a regression test.
 //
 // If no seed fails, use [World.Sometimes] to check that at least some seeds reach the cases that
 // you care about, such as a retry.
