@@ -7,7 +7,8 @@
 //
 // To look at: the operator chooses the device, by flags or by the environment (RINGTAIL_HAL).
 // After SIGINT or SIGTERM the server finishes requests, and then drains connections, so a slow
-// client gets its whole answer. RINGTAIL_DEBUG names a socket for ringtail ss and ringtail dump.
+// client gets its whole answer. RINGTAIL_DEBUG names a socket for ringtail ss and ringtail dump,
+// and --metrics opens a port for Prometheus.
 package main
 
 import (
@@ -37,6 +38,7 @@ func main() {
 func run(ctx context.Context, args []string, out io.Writer) error {
 	fs := flag.NewFlagSet("web-server", flag.ExitOnError)
 	listen := fs.String("listen", ":80", "serve at this `address`")
+	metrics := fs.String("metrics", "", "serve /metrics at this `address`, without authentication")
 	var cfg ringtail.Config
 	if err := cfg.FromEnv(os.LookupEnv); err != nil {
 		return err
@@ -54,6 +56,13 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			return err
 		}
 		defer debugServer.Close()
+	}
+	if *metrics != "" {
+		metricsServer, err := serveMetrics(host, *metrics, out)
+		if err != nil {
+			return err
+		}
+		defer metricsServer.Close()
 	}
 	ln, err := host.Net().Listen("tcp", *listen)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -51,6 +52,32 @@ func TestSite(t *testing.T) {
 		reply.Body.Close()
 		if err != nil || string(body) != sent {
 			t.Errorf("%d of %d bytes were echoed: %v", len(body), size, err)
+		}
+	}
+}
+
+// The port of --metrics has no authentication, so it must not show peers or packets.
+func TestMetricsPortServesOnlyMetrics(t *testing.T) {
+	var out strings.Builder
+	exampletest.NewWire(t).Start("10.0.0.1/24", func(ctx context.Context, args []string, w io.Writer) error {
+		return run(ctx, args, io.MultiWriter(&out, w))
+	}, "--metrics", "127.0.0.1:0")
+	base := regexp.MustCompile(`http://[\d.:]+`).FindString(out.String())
+	web := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	for path, want := range map[string]string{
+		"/metrics": "ringtail_tcp_kernel_opens_total 0",
+		"/":        "404 page not found",
+		"/dump":    "404 page not found",
+		"/faults":  "404 page not found",
+	} {
+		reply, err := web.Get(base + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(reply.Body)
+		reply.Body.Close()
+		if err != nil || !strings.Contains(string(body), want) {
+			t.Fatalf("%s lacks %q: %v\n%s", path, want, err, body)
 		}
 	}
 }
