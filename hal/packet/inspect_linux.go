@@ -244,10 +244,20 @@ func (i *inspection) buffer() hal.Fact {
 		return f
 	}
 	defer unix.Close(fd)
-	size := growBuffer(fd, receiveBuffer)
-	f.Value = fmt.Sprintf("%d KiB", size>>10)
-	if size < receiveBuffer {
+	unprivileged := requestBuffer(fd, receiveBuffer)
+	return bufferFact(growBuffer(fd, receiveBuffer), unprivileged)
+}
+
+// bufferFact describes the buffers, in bytes, that this process and one without CAP_NET_ADMIN get.
+// The second matters because operators run the check as root, but not their service.
+func bufferFact(own, unprivileged int) hal.Fact {
+	f := hal.Fact{Name: "receive buffer", Value: fmt.Sprintf("%d KiB", own>>10)}
+	switch {
+	case own < receiveBuffer:
 		f.Problem = "bursts of long packets will be lost: " + bufferRemedy
+	case unprivileged < receiveBuffer:
+		f.Value += fmt.Sprintf(", but %d KiB without CAP_NET_ADMIN", unprivileged>>10)
+		f.Warning = "a service without CAP_NET_ADMIN will lose bursts of long packets: " + bufferRemedy
 	}
 	return f
 }

@@ -98,6 +98,41 @@ func TestInspect(t *testing.T) {
 	}
 }
 
+// Root learns what the same check says to a service without CAP_NET_ADMIN.
+func TestInspectReportsTheBufferOfAService(t *testing.T) {
+	_, ours, _ := hosts(t)
+	var service hal.Fact
+	err := ours.DoWithout(unix.CAP_NET_ADMIN, func() error {
+		service = new(inspection).buffer()
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	root := new(inspection).buffer()
+	if !strings.Contains(root.Value, service.Value) || (root.Warning == "") != (service.Problem == "") {
+		t.Errorf("root is told %+v, but the service %+v", root, service)
+	}
+}
+
+// A test must not change net.core.rmem_max, which applies to the whole machine.
+func TestBufferFact(t *testing.T) {
+	for _, c := range []struct {
+		own, unprivileged int
+		value             string
+		problem, warning  bool
+	}{
+		{8 << 20, 8 << 20, "8192 KiB", false, false},
+		{8 << 20, 208 << 10, "8192 KiB, but 208 KiB without CAP_NET_ADMIN", false, true},
+		{208 << 10, 208 << 10, "208 KiB", true, false},
+	} {
+		f := bufferFact(c.own, c.unprivileged)
+		if f.Value != c.value || (f.Problem != "") != c.problem || (f.Warning != "") != c.warning {
+			t.Errorf("got %+v, want %+v", f, c)
+		}
+	}
+}
+
 func TestInspectReportsTracking(t *testing.T) {
 	ours, _ := cable(t)
 	const rules = "table inet t { chain c { type filter hook input priority filter; ct state established accept; }; }"
