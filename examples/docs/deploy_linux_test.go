@@ -20,6 +20,7 @@ type deployment struct {
 }
 
 // testDeploy runs the server with the variables and capabilities of each file of examples/deploy.
+// It is quick, and needs no supervisor. The step "supervisors" of .ci/run uses the real ones.
 func testDeploy(t *testing.T, s *shell) {
 	unit := readDeployment(t, "web-server.service")
 	verifyUnit(t, strings.Replace(unit, "/usr/local/bin", s.bin, 1))
@@ -70,16 +71,12 @@ func (d deployment) check(s *shell) {
 	}
 	s.add(fmt.Sprintf("env %s %s --inh-caps=%s --ambient-caps=%[3]s web-server &", d.env, asNobody, capabilities),
 		"ip netns exec router curl -sS --noproxy '*' --interface 10.88.0.1 http://10.77.0.2/")
-	want := []string{"hello 10.88.0.1"}
+	want := []string{"hello 10.88.0.1", "LISTEN"}
 	if d.shared {
 		s.add("curl -sS --noproxy '*' http://127.0.0.1/")
 		want = append(want, "hello 127.0.0.1")
 	}
-	if strings.Contains(d.env, "RINGTAIL_DEBUG") {
-		s.follow("systemd")
-		want = append(want, "LISTEN")
-	}
-	s.add("kill $!; wait $!")
+	s.add(codeBlocks(s.t, s.page, "sh", "systemd")[1], "kill $!; wait $!") // ringtail ss
 	out := s.run()
 	for _, text := range want {
 		if !strings.Contains(out, text) {

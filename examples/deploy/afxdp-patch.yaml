@@ -1,0 +1,17 @@
+# A patch that moves the Deployment of kubernetes.yaml to AF_XDP, which bypasses the pod's firewall
+# rules and a service mesh.
+spec:
+  template:
+    spec:
+      containers:
+        - name: web-server
+          env:
+            # Without force, the driver refuses the interface that has the default route.
+            - {name: RINGTAIL_HAL, value: "afxdp:eth0?force"}
+          # The packet buffers take up to 256 MiB.
+          resources:
+            requests: {memory: 1280Mi}
+            limits: {memory: 1280Mi}
+          securityContext:
+            capabilities:
+              add: [NET_RAW, NET_BIND_SERVICE, NET_ADMIN, BPF, IPC_LOCK]
