@@ -26,7 +26,7 @@ func TestGuides(t *testing.T) {
 	bin := publicDir(t)
 	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin,
 		"./echod", "./service", "./echo-server", "./two-interfaces", "../web-server",
-		"../chat", "../fast-http", "../key-value", "../line-service", "../tcp-ping-pong", "../udp-relay")
+		"../chat", "../fast-http", "../key-value", "../line-service", "../load-balancer", "../tcp-ping-pong", "../udp-relay")
 	command := exec.Command("go", "-C", "../..", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/ringtail")
 	for _, c := range []*exec.Cmd{build, command} {
 		if out, err := c.CombinedOutput(); err != nil {
@@ -97,6 +97,7 @@ func TestGuides(t *testing.T) {
 			"fast-http --listen [::]:8003 &", "curl -fsS -d hello 127.0.0.1:8003/echo | grep hello",
 			"key-value &", `printf '*1\r\n$4\r\nPING\r\n' | nc -N 127.0.0.1 6379 | grep PONG`,
 			"line-service &", "line-service --connect localhost hello | grep HELLO",
+			"load-balancer --to 127.0.0.1:8999,127.0.0.1:8001 &", "curl -fsS 127.0.0.1:8000",
 			"tcp-ping-pong --listen [::]:8004 &", "tcp-ping-pong --connect 127.0.0.1:8004 --requests 10",
 			"udp-relay --to 127.0.0.1:8007 &",
 			"exec 3<>/dev/udp/127.0.0.1/5300; echo relayed >&3; head -n 1 <&3 | grep relayed")
