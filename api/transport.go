@@ -13,6 +13,8 @@ import (
 // The APIs detect optional interfaces by type assertion: [Turner], [Patient], [Batcher], [Poster],
 // [Timers] and [NetSockets]. A struct that embeds a Transport, for example to count operations,
 // hides these interfaces.
+//
+// A LibOS compares transports with ==, so implement the interface on a pointer type.
 type Transport interface {
 	// Submit starts op. It never blocks, and may complete op before it returns. Ops of one socket and
 	// kind are executed in the order of Submit. The APIs hold none of their locks when they call it.
