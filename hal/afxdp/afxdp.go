@@ -44,11 +44,11 @@
 // does not fit into one buffer is stored as a chain of buffers. If the link is slower than the
 // sender, packets are queued in the ring until the device is full. Every dropped packet is counted.
 //
-// AF_XDP cannot carry GSO packets. With gso=on, the device transmits through packet sockets, which
-// can; see [Config.GSO]. A spec without the key gso does so too, with GSO for TCP only. It keeps the
-// transmit ring with copy=zero, if XPS could reorder packets, if the interface has a configured qdisc,
-// a tcx egress program or an nftables egress chain, or if a check or a packet socket fails. The device
-// chooses once, when it is opened. gso=off always keeps the ring.
+// AF_XDP cannot carry GSO packets, so the device normally transmits through packet sockets, which
+// can; see [Config.GSO]. A spec without the key gso keeps the transmit ring with copy=zero, if XPS
+// could reorder packets, if the interface has a configured qdisc, a tcx egress program or an nftables
+// egress chain, or if a check or a packet socket fails. The device chooses once, when it is opened.
+// To make the choice yourself, add gso=on or gso=off.
 //
 // Senders on the same machine leave checksums partial, and a veth pair does not complete them. By
 // default, packets with partial checksums are accepted only on veth pairs (trust-checksum=). The
@@ -106,6 +106,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/speckey"
+	"github.com/ringtail-net/ringtail/hal/internal/udpgso"
 )
 
 // Limits of this driver. A queue needs frames for both directions.
@@ -115,84 +116,98 @@ const (
 	maxFrames = 1 << 18
 )
 
-// Config selects the device to open, and its options. Only Name is required.
+// Config selects the interface to open, and the device's options. Only Name is required.
 type Config struct {
-	// Name is the interface. It must exist and be up.
+	// Name is the name of the interface, which must exist and be up.
 	Name string
 
-	// Queues is the number of the interface's queues to use, from the first one; each gets a
-	// socket. 0: all. Frames that arrive in a queue without a socket reach us through the
-	// kernel, which is slow. So use fewer queues only if the card spreads its traffic over
-	// these alone (ethtool -X).
+	// Queues is the number of the interface's queues to use, starting with the first. Zero means
+	// all of them. Each queue gets an AF_XDP socket, and frames that arrive on any other queue take
+	// a slow path through the kernel. Use fewer queues only if you have also told the NIC to send
+	// all traffic to them (ethtool -X).
 	Queues int
 
-	// Mode is where the program is attached: "native" in the interface's driver, "generic" after
-	// the kernel has copied the frames into its own packets. "auto", or empty, tries native
-	// first. It falls back to generic only on network cards, and not on virtio_net: there, and
-	// on veth pairs, bridges, bonds, TAPs and the like, generic mode loses GSO packets.
-	// [hal.Info.Warning] gives the reason for a fallback, including a fallback to copy mode.
+	// Mode selects where the XDP program runs: "native" in the NIC's driver, or "generic" in the
+	// kernel's network stack, which is slower. The default, "auto", tries native mode first and
+	// falls back to generic mode. It doesn't fall back on virtio_net or on a virtual interface such
+	// as a veth, because generic mode would lose GSO packets there. [hal.Info.Warning] gives the
+	// reason for a fallback.
 	Mode string
 
-	// Copy is whether the card accesses our memory by itself ("zero") or the kernel copies
-	// packets ("copy"). "auto", or empty, is "copy", which every driver supports. "zero" falls
-	// back to copying; [hal.Info.Mode] reports the mode obtained. A card resets its queues
-	// when it turns zero-copy on.
+	// Copy selects how packets move between the NIC and this process. With "copy", which every
+	// driver supports, the kernel copies them. The default, "auto", means the same. With "zero",
+	// the NIC accesses the process's memory directly, and resets its queues to do so. If the driver
+	// can't do that, the device falls back to copying: [hal.Info.Mode] reports the mode in use, and
+	// [hal.Info.Warning] gives the reason.
 	Copy string
 
-	// Wait is how arrivals are noticed. "poll", or empty: the kernel wakes the sleeper.
-	// "coalesce:100us": at least 100 µs pass between two wake-ups, which saves much work for a
-	// little latency. "coalesce" alone means 50 µs, and more than a millisecond counts as a
-	// millisecond. "spin": busy polling, which occupies a core. "busy-poll": the same, and each
-	// poll makes the kernel poll the card, if the card's driver can. So the card needs no
-	// interrupts (SO_PREFER_BUSY_POLL).
+	// Wait selects how the device waits for packets:
+	//
+	//   - "poll", the default, sleeps until the kernel signals a packet.
+	//   - "coalesce:100us" lets at least that long pass between two wake-ups, which trades a little
+	//     latency for much less CPU time. Plain "coalesce" means 50 µs. Delays above a millisecond
+	//     are shortened to a millisecond.
+	//   - "spin" never sleeps, and so occupies a CPU.
+	//   - "busy-poll" spins too, and also has the kernel poll the NIC instead of waiting for its
+	//     interrupts, if the NIC's driver supports that (SO_PREFER_BUSY_POLL).
 	Wait string
 
-	// Frames is the number of packet buffers of each queue, in both directions
-	// together, from 256 to 262144 and a power of two. 0: 8192, or fewer if all queues together
-	// would take more than 256 MiB. If the limit on locked memory allows still fewer, [hal.Info.Mode]
-	// reports their number. With Copy "zero" it is raised if the card's receive ring needs more.
-	// With few frames, one peer behind a shaper on this machine can hold all buffers of the transmit
-	// ring, and so delay the other peers.
+	// Frames is the number of packet buffers per queue, for both directions together. It must be a
+	// power of two from 256 to 262144. Zero means 8192, or fewer if the buffers of all queues would
+	// exceed 256 MiB or the limit on locked memory. If that limit decides, [hal.Info.Mode] reports
+	// the number. In zero-copy mode, the device uses more if the NIC's receive ring needs them.
+	//
+	// Be careful with small values. One peer behind a traffic shaper on this machine can then tie up
+	// all buffers of the transmit ring, which delays the other peers.
 	Frames int
 
-	// TrustChecksum is whether partial transport checksums, as senders on this machine leave
-	// them, are accepted: "on", "off", or "auto" (or empty), which is "on" for veth pairs only.
+	// TrustChecksum selects whether to accept packets with a partial TCP or UDP checksum, which is
+	// how they arrive from senders on the same machine. It is "on", "off" or "auto". The default,
+	// "auto", accepts them only on a veth.
 	TrustChecksum string
 
-	// Filter selects our frames. "local", or empty: those to the addresses, groups and ports
-	// that SetLocal names. Ports, as in "tcp/80+udp/53": only frames to these ports of those
-	// addresses. The kernel has the same addresses and answers for them. Ports are for servers:
-	// replies to connections that we dial would go to other ports. SetLocal reserves the ports in
-	// the kernel if it may, and fails with EADDRINUSE if a program listens on one there.
-	// "mac:02:00:00:00:00:01": all frames to this MAC address, which is ours alone. "all": every
-	// frame.
+	// Filter selects the frames that the device receives:
+	//
+	//   - "local", the default, selects frames for the addresses, groups and ports that were passed
+	//     to [hal.SetLocal].
+	//   - A list of ports, such as "tcp/80+udp/53", selects only those ports of these addresses.
+	//     The kernel must have the same addresses, and handles the rest of their traffic. This suits
+	//     only servers, because the replies to an outgoing connection arrive on another port.
+	//     SetLocal reserves the ports in the kernel if it has the privilege, and fails with
+	//     EADDRINUSE if another program already listens on one.
+	//   - "mac:02:00:00:00:00:01" selects all frames for that MAC address, which nothing else may use.
+	//   - "all" selects every frame.
 	Filter string
 
-	// NetNS is the network namespace of the interface: a name of
-	// ip-netns(8), or a path such as /proc/4711/ns/net. Empty: that of the
-	// calling thread.
+	// NetNS is the interface's network namespace, either as a name from ip-netns(8) or as a path
+	// such as /proc/4711/ns/net. The default is the namespace of the calling thread.
 	NetNS string
 
-	// GSO makes the device send through packet sockets, which take GSO packets of up to 64 KiB. The kernel or the NIC
-	// segments them, which costs much less than the kernel's copy of each frame in the transmit ring. All other packets
-	// take the same path, so that they cannot overtake a GSO packet. They pass the interface's queueing discipline, and
-	// tcpdump shows them. Packets are still received through AF_XDP.
+	// GSO makes the device send through packet sockets instead of AF_XDP's transmit ring. It still
+	// receives through AF_XDP. A packet socket accepts GSO packets of up to 64 KiB, and it is much
+	// cheaper to let the kernel or the NIC segment those than to copy each frame out of the ring.
+	// Short packets take the same path, so that they can't overtake a GSO packet. All packets then
+	// pass through the interface's qdisc, and tcpdump shows them.
 	//
-	// Unlike a spec, Open never turns GSO on by itself.
-	//
-	// Open refuses GSO with Copy "zero". If the interface chooses its transmit queue by the sender's
-	// CPU (XPS), packets may be sent out of order, and [hal.Info.Warning] names the remedy.
+	// A spec turns GSO on by itself where that is safe, but Open uses it only if this field is set.
+	// It can't be combined with Copy "zero". If the interface chooses its transmit queue by the
+	// sender's CPU (XPS), packets may be reordered, and [hal.Info.Warning] names the remedy.
 	GSO bool
 
 	// NoUDPGSO removes [hal.USO] from the transmit offloads, so that a host sends each datagram as a
-	// separate packet. It is for kernels and NICs that corrupt UDP GSO packets. It matters only with GSO.
+	// separate packet. Set it if batches of datagrams arrive corrupted or not at all. It has no
+	// effect without GSO.
+	//
+	// On Linux 7.0, which can corrupt UDP GSO packets, they are off even without this field. To turn
+	// them on there, open a spec with udp-gso=on.
 	NoUDPGSO bool
 
-	// Force opens an interface even if it carries the default route.
+	// Force opens the interface even if it carries the machine's default route.
 	Force bool
 
 	choosesGSO bool // the spec lacks the key gso; see checkGSO
 	sharesAddr bool // the spec has addr=kernel
+	udpGSO     udpgso.Rule
 }
 
 // Open opens a device. An error is one line that names the remedy. It wraps the system's errno,
@@ -214,8 +229,8 @@ func init() {
 			key("queues", "number of queues to use, starting at the first, or all (default)", checkQueues),
 			hal.EnumKey("mode", "XDP mode: auto (default), native (in the NIC's driver) or generic", modes...),
 			hal.EnumKey("copy", "zero for zero-copy mode if the NIC supports it; copy or auto (default) for copy mode", copyings...),
-			hal.BoolKey("gso", "send through a packet socket, which supports GSO (default: for TCP, where that is safe)"),
-			speckey.UDPGSO,
+			hal.BoolKey("gso", "send through a packet socket, which supports GSO (default: where that is safe)"),
+			udpgso.Key,
 			key("wait", "how to wait for packets: poll, coalesce[:TIME], spin or busy-poll", func(v string) error { _, err := parseWait(v); return err }),
 			key("frames", "number of packet buffers for each queue, a power of two", checkFrames),
 			hal.EnumKey("trust-checksum", "accept partial checksums from this machine (default: on veth pairs)", trusts...),
@@ -244,7 +259,7 @@ var (
 )
 
 func fromSpec(s hal.Spec) Config {
-	return Config{
+	c := Config{
 		Name:          s.Target,
 		Queues:        s.Int("queues", 0), // "all" is not a number: 0
 		Mode:          s.Text("mode", ""),
@@ -255,11 +270,12 @@ func fromSpec(s hal.Spec) Config {
 		Filter:        s.Text("filter", ""),
 		NetNS:         s.Text("netns", ""),
 		GSO:           s.Bool("gso", false),
-		NoUDPGSO:      !s.Bool("udp-gso", true),
 		Force:         s.Bool("force", false),
 		choosesGSO:    s.Text("gso", "") == "",
 		sharesAddr:    speckey.SharesAddr(s),
 	}
+	c.udpGSO, c.NoUDPGSO = udpgso.FromSpec(s)
+	return c
 }
 
 // check returns an error for options that no system would accept.

@@ -32,10 +32,8 @@ func (d *device) startGSO(c Config, index int) error {
 		}
 		fds = append(fds, fd)
 	}
-	d.offload, d.gsoMax = afpacket.Offloads(), devqueue.GSOMax
-	if c.NoUDPGSO || c.choosesGSO { // some kernels and NICs corrupt UDP GSO packets
-		d.offload &^= hal.USO
-	}
+	d.offload, d.udpWarning = c.udpGSO.Apply(afpacket.Offloads(), c.NoUDPGSO)
+	d.gsoMax = devqueue.GSOMax
 	for k, q := range d.queues {
 		q.gso = newGSOQueue(&d.common, fds[k])
 	}

@@ -153,6 +153,22 @@ func TestGSOWarnsOfXPS(t *testing.T) {
 	check("?gso=on", "")
 }
 
-func TestNoUDPGSO(t *testing.T) {
-	netiftest.NoUDPGSO(t, variant{queues: 1}.cable(t).open(t, "?gso=on&udp-gso=off"))
+// The rule is the same whether the spec asks for GSO or the device chooses it.
+func TestUDPGSORule(t *testing.T) {
+	for name, isAsked := range map[string]bool{"chosen": false, "asked for": true} {
+		t.Run(name, func(t *testing.T) {
+			open := func(s hal.Spec, release string) (hal.Device, []hal.Fact, error) {
+				c := fromSpec(s)
+				c.Frames, c.udpGSO.Release = minFrames, release
+				c.GSO, c.choosesGSO = isAsked, !isAsked
+				facts, err := c.facts()
+				if err != nil {
+					return nil, nil, err
+				}
+				dev, err := Open(c)
+				return dev, facts, err
+			}
+			netiftest.UDPGSORule(t, variant{}.cable(t).near, "afxdp:veth0", open)
+		})
+	}
 }

@@ -249,9 +249,18 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-func TestNoUDPGSO(t *testing.T) {
+func TestUDPGSORule(t *testing.T) {
 	ours, _ := cable(t)
-	netiftest.NoUDPGSO(t, netiftest.Open(t, ours, "packet:veth0?udp-gso=off"))
+	netiftest.UDPGSORule(t, ours, "packet:veth0", func(s hal.Spec, release string) (hal.Device, []hal.Fact, error) {
+		c, _ := fromSpec(s)
+		c.udpGSO.Release = release
+		facts, err := c.facts()
+		if err != nil {
+			return nil, nil, err
+		}
+		dev, err := Open(c)
+		return dev, facts, err
+	})
 }
 
 // Without CAP_NET_ADMIN, a receive buffer still gets its size, up to net.core.rmem_max.

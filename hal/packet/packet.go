@@ -138,6 +138,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/speckey"
+	"github.com/ringtail-net/ringtail/hal/internal/udpgso"
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
@@ -165,7 +166,10 @@ type Config struct {
 	Ring bool
 
 	// NoUDPGSO removes [hal.USO] from the transmit offloads, so that a host sends each datagram as a
-	// separate packet. It is for kernels and NICs that corrupt UDP GSO packets.
+	// separate packet. Set it if batches of datagrams arrive corrupted or not at all.
+	//
+	// On Linux 7.0, which can corrupt UDP GSO packets, they are off even without this field. To turn
+	// them on there, open a spec with udp-gso=on.
 	NoUDPGSO bool
 
 	// MAC is a MAC address of our own beside the kernel's. Zero: the address of the
@@ -186,6 +190,8 @@ type Config struct {
 	slotBytes       int  // lets tests have a ring of slots of this size, on every kernel; 0: the default
 	blockSize       int  // of a ring's block, in bytes; 0: ringBlock
 	bufferLimit     int  // lets tests imitate net.core.rmem_max, in bytes; 0: no limit
+
+	udpGSO udpgso.Rule
 }
 
 // Open opens a device. An error is one line that names the remedy. It wraps the system's errno,
@@ -205,7 +211,7 @@ func init() {
 		Keys: []hal.Key{
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
 			hal.BoolKey("ring", "on: receive in blocks, for less CPU time and up to a millisecond of latency; off: use no ring (default: a ring without delay)"),
-			speckey.UDPGSO,
+			udpgso.Key,
 			speckey.MAC("a separate MAC address for the host (default: the interface's)"),
 			speckey.SharedAddr,
 			hal.BoolKey(sharedaddr.TrackingKey, "with --addr kernel: carry connections although the kernel tracks them; see docs/reference/addresses.md"),
@@ -228,24 +234,33 @@ func init() {
 			if err != nil {
 				return nil, fmt.Errorf("%w: %w", hal.ErrSpec, err)
 			}
-			return inspect(c)
+			return c.facts()
 		},
 	})
 }
 
+// facts implements [hal.Driver.Inspect].
+func (c Config) facts() ([]hal.Fact, error) {
+	facts, err := inspect(c)
+	if _, warning := c.udpGSO.Apply(hal.USO, c.NoUDPGSO); err == nil && warning != "" {
+		facts = append(facts, hal.Fact{Name: "UDP GSO", Value: "off", Warning: warning})
+	}
+	return facts, err
+}
+
 func fromSpec(s hal.Spec) (Config, error) {
 	c := Config{
-		Name:     s.Target,
-		Queues:   s.Int("queues", 0),
-		Ring:     s.Bool("ring", false),
-		NoUDPGSO: !s.Bool("udp-gso", true),
-		MTU:      s.Int("mtu", 0),
-		NetNS:    s.Text("netns", ""),
+		Name:   s.Target,
+		Queues: s.Int("queues", 0),
+		Ring:   s.Bool("ring", false),
+		MTU:    s.Int("mtu", 0),
+		NetNS:  s.Text("netns", ""),
 
 		sharesAddr:      speckey.SharesAddr(s),
 		ignoresTracking: s.Bool(sharedaddr.TrackingKey, false),
 		noRing:          !s.Bool("ring", true),
 	}
+	c.udpGSO, c.NoUDPGSO = udpgso.FromSpec(s)
 	var err error
 	c.MAC, err = speckey.MACOf(s)
 	return c, err

@@ -45,11 +45,10 @@ type device struct {
 
 // newDevice returns the device of an opening that has succeeded.
 func newDevice(o *opening) *device {
-	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, warning: o.warning, socket: -1, nl: o.nl, undo: o.undo, usable: len(o.FDs) > 0}
+	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, socket: -1, nl: o.nl, undo: o.undo, usable: len(o.FDs) > 0}
 	d.reach.Done = len(o.FDs) > 0
-	if o.NoUDPGSO {
-		d.offload &^= hal.USO
-	}
+	offloads, warning := o.udpGSO.Apply(d.offload, o.NoUDPGSO)
+	d.offload, d.warning = offloads, netif.JoinWarnings(o.warning, warning)
 	if o.link != nil {
 		d.index = o.link.Index
 		if fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0); err == nil {

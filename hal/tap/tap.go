@@ -62,6 +62,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/speckey"
+	"github.com/ringtail-net/ringtail/hal/internal/udpgso"
 )
 
 // Limits of the kernel: the range of MTUs of a TAP (RFC 791 requires 68; the maximum is 65535
@@ -111,7 +112,10 @@ type Config struct {
 	Plain bool
 
 	// NoUDPGSO removes [hal.USO] from the transmit offloads, so that a host sends each datagram as a
-	// separate packet. It is for kernels and NICs that corrupt UDP GSO packets.
+	// separate packet. Set it if batches of datagrams arrive corrupted or not at all.
+	//
+	// On Linux 7.0, which can corrupt UDP GSO packets, they are off even without this field. To turn
+	// them on there, open a spec with udp-gso=on.
 	NoUDPGSO bool
 
 	// NetNS is the network namespace of the interface: a name of
@@ -131,10 +135,12 @@ type Config struct {
 	// have this MTU already. 0: the MTU of the interface.
 	MTU int
 
-	// MAC is the the host's MAC address. Zero: an address derived from the name, the
+	// MAC is the host's MAC address. Zero: an address derived from the name, the
 	// namespace and the machine, so that it is the same each time while the namespace
 	// exists.
 	MAC hal.MAC
+
+	udpGSO udpgso.Rule
 }
 
 // Open opens a TAP. An error is one line that names the remedy. It wraps the system's errno,
@@ -161,7 +167,7 @@ func init() {
 			hal.IntKey("queues", 1, maxQueues, "number of queues"),
 			hal.BoolKey("steer", "choose the queue in BPF, which keeps packets in order but spreads only TCP; needs CAP_BPF (default in a host)"),
 			hal.BoolKey("vnet", "GSO packets and checksum offload (default on)"),
-			speckey.UDPGSO,
+			udpgso.Key,
 			hal.TextKey("netns", "the interface's network namespace, as a name or a path"),
 			fdKey,
 			hal.IntKey("mtu", minMTU, maxMTU, "MTU in bytes"),
@@ -188,16 +194,15 @@ var fdKey = hal.Key{Name: "fd", Help: "inherited file descriptor of a TAP, one f
 
 func fromSpec(s hal.Spec) (Config, error) {
 	c := Config{
-		Name:     s.Target,
-		Hosts:    s.Prefixes("host"),
-		Persist:  s.Bool("persist", false),
-		Owner:    s.Text("owner", ""),
-		Queues:   s.Int("queues", 0),
-		Steer:    s.Bool("steer", false),
-		Plain:    !s.Bool("vnet", true),
-		NoUDPGSO: !s.Bool("udp-gso", true),
-		NetNS:    s.Text("netns", ""),
-		MTU:      s.Int("mtu", 0),
+		Name:    s.Target,
+		Hosts:   s.Prefixes("host"),
+		Persist: s.Bool("persist", false),
+		Owner:   s.Text("owner", ""),
+		Queues:  s.Int("queues", 0),
+		Steer:   s.Bool("steer", false),
+		Plain:   !s.Bool("vnet", true),
+		NetNS:   s.Text("netns", ""),
+		MTU:     s.Int("mtu", 0),
 	}
 	for _, v := range s.Texts("fd") {
 		n, err := strconv.Atoi(v)
@@ -206,6 +211,7 @@ func fromSpec(s hal.Spec) (Config, error) {
 		}
 		c.FDs = append(c.FDs, n)
 	}
+	c.udpGSO, c.NoUDPGSO = udpgso.FromSpec(s)
 	var err error
 	c.MAC, err = speckey.MACOf(s)
 	return c, err

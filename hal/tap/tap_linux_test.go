@@ -445,6 +445,11 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-func TestNoUDPGSO(t *testing.T) {
-	netiftest.NoUDPGSO(t, netiftest.Open(t, namespace(t), "tap:rt0?udp-gso=off"))
+func TestUDPGSORule(t *testing.T) {
+	netiftest.UDPGSORule(t, namespace(t), "tap:rt0", func(s hal.Spec, release string) (hal.Device, []hal.Fact, error) {
+		c, _ := fromSpec(s)
+		c.udpGSO.Release = release
+		dev, err := Open(c)
+		return dev, nil, err
+	})
 }

@@ -115,21 +115,3 @@ func Panics(t *testing.T, f func()) {
 	}()
 	f()
 }
-
-// NoUDPGSO checks a device that was opened with udp-gso=off: it still takes TCP GSO packets, but it
-// does not offer UDP GSO, and drops such a packet instead of passing it to the kernel.
-func NoUDPGSO(t *testing.T, dev hal.Device) {
-	t.Helper()
-	if got, want := dev.Info().TxOffloads, hal.Csum|hal.TSO4|hal.TSO6; got != want {
-		t.Errorf("the transmit offloads are %v, want %v", got, want)
-	}
-	_, tx := Queues(t, dev)
-	f := Alloc(t, tx, 3000)
-	f.Meta = hal.Meta{NeedsCsum: true, CsumStart: 34, CsumOffset: 6, GSO: hal.GSOUDP, GSOSize: 1000, HdrLen: 42}
-	if n, err := tx.Tx([]hal.Frame{f}); n != 1 || err != nil {
-		t.Fatalf("Tx = %d, %v", n, err)
-	}
-	if drops := hal.StatsOf(dev).Drops; drops["tx-offload"] != 1 {
-		t.Errorf("the drops are %v, want one tx-offload", drops)
-	}
-}

@@ -1,7 +1,7 @@
 // Package speckey defines the keys of a [hal.Spec] that several drivers accept, so that each key has
 // the same name, syntax and help everywhere.
 //
-//	keys := []hal.Key{speckey.MAC("the host's MAC address"), speckey.UDPGSO}
+//	keys := []hal.Key{speckey.MAC("the host's MAC address"), speckey.SharedAddr}
 //	…
 //	mac, err := speckey.MACOf(spec)
 package speckey
@@ -26,9 +26,6 @@ func MACOf(s hal.Spec) (hal.MAC, error) {
 	}
 	return hal.MAC{}, nil
 }
-
-// UDPGSO is the key "udp-gso" of the drivers that pass UDP GSO packets to the kernel.
-var UDPGSO = hal.BoolKey("udp-gso", "send batches of datagrams as GSO packets (default on); turn it off if the kernel or the NIC corrupts them")
 
 // SharedAddr is the key "addr" of the drivers that can share the kernel's addresses.
 var SharedAddr = hal.EnumKey(sharedaddr.Key,

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package udpgso
+
+func runningRelease() string { return "" }

@@ -1,0 +1,58 @@
+// Package udpgso decides whether a device may pass UDP GSO packets to Linux. The drivers afxdp,
+// packet and tap share it, so that a program's datagrams are equally safe on each of them.
+//
+// UDP GSO is on wherever the kernel supports it, except on Linux 7.0. With some NICs, that kernel
+// corrupts a GSO packet whose datagrams all have the same length, which is the only kind that a
+// host sends. Commits 5f17ae0f595a and 78effd896eee fix the bug in 7.0.11 and 7.1. We can't tell
+// from the release whether a kernel has them, because distributions keep its third number at zero.
+// So the whole series is suspect, and a user who knows better says udp-gso=on.
+package udpgso
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/ringtail-net/ringtail/hal"
+)
+
+// Key is the key "udp-gso" of a spec.
+var Key = hal.BoolKey("udp-gso", "send batches of datagrams as GSO packets (default on, except on Linux 7.0); "+
+	"turn it off if they arrive corrupted or not at all")
+
+// TestRelease replaces the running kernel's release in a whole test binary, unless it is empty.
+// Only an init function may set it.
+var TestRelease string
+
+// A Rule decides for one device. The zero value is the default for the running kernel.
+type Rule struct {
+	Forced  bool   // the spec has udp-gso=on
+	Release string // lets tests name a kernel, as uname -r does; empty means the running kernel
+}
+
+// FromSpec returns the rule for a spec, and whether the spec has udp-gso=off. That is a separate
+// result because the drivers export it, as Config.NoUDPGSO.
+func FromSpec(s hal.Spec) (r Rule, isOff bool) {
+	return Rule{Forced: s.Bool(Key.Name, false)}, !s.Bool(Key.Name, true)
+}
+
+// Apply returns those of the supported transmit offloads that the device may offer. If it removes
+// [hal.USO] although the user didn't ask for that, it also returns a warning for [hal.Info].
+func (r Rule) Apply(supported hal.Offload, isOff bool) (offered hal.Offload, warning string) {
+	switch {
+	case isOff || supported&hal.USO == 0:
+		return supported &^ hal.USO, ""
+	case r.Forced || !r.isSuspect():
+		return supported, ""
+	}
+	return supported &^ hal.USO, "UDP GSO is off, which slows down QUIC and other bulk UDP senders, " +
+		"because Linux 7.0 can corrupt such packets: add the key udp-gso=on if this kernel has " +
+		"the fixes of 7.0.11, or udp-gso=off to silence this warning"
+}
+
+func (r Rule) isSuspect() bool {
+	release := cmp.Or(r.Release, TestRelease)
+	if release == "" {
+		release = runningRelease()
+	}
+	return strings.HasPrefix(release, "7.0.")
+}
