@@ -262,6 +262,20 @@ func TestNamesAreCopied(t *testing.T) {
 	}
 }
 
+// Package resolver tests the format. Here, both functions must survive a malformed line.
+func TestParseHosts(t *testing.T) {
+	const text = "mistake\n10.0.0.1 web"
+	want := map[string][]netip.Addr{"web": addrs("10.0.0.1")}
+	if got, err := api.ParseHosts(strings.NewReader(text)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("ParseHosts = %v, %v, want %v", got, err, want)
+	}
+	skipped := 0
+	got, err := api.ParseHostsFunc(strings.NewReader(text), func(error) { skipped++ })
+	if err != nil || !reflect.DeepEqual(got, want) || skipped != 1 {
+		t.Errorf("ParseHostsFunc = %v, %v with %d lines skipped, want %v with 1", got, err, skipped, want)
+	}
+}
+
 // TestSetNamesWhileDialing checks that a lookup uses either the old Names or the new ones. It is
 // for the race detector.
 func TestSetNamesWhileDialing(t *testing.T) {

@@ -1,9 +1,10 @@
-package api_test
+package resolver
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -12,9 +13,17 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
+
+func parse(r io.Reader) (map[string][]netip.Addr, error) { return ParseHosts(r, func(error) {}) }
+
+func addrs(texts ...string) (addrs []netip.Addr) {
+	for _, text := range texts {
+		addrs = append(addrs, netip.MustParseAddr(text))
+	}
+	return addrs
+}
 
 func TestParseHosts(t *testing.T) {
 	const file = `# all of it is comment
@@ -25,7 +34,7 @@ fd00::1   web.test. web.test
 ::ffff:10.0.0.1 web
 fe80::1%eth0 router
 `
-	got, err := api.ParseHosts(strings.NewReader(file + "10.0.0.3 last"))
+	got, err := parse(strings.NewReader(file + "10.0.0.3 last"))
 	want := map[string][]netip.Addr{
 		"localhost": addrs("127.0.0.1"),
 		"web.test":  addrs("10.0.0.1", "fd00::1"),
@@ -37,7 +46,7 @@ fe80::1%eth0 router
 		t.Errorf("got %v, %v\nwant %v", got, err, want)
 	}
 	broken := errors.New("broken")
-	if _, err := api.ParseHosts(iotest.ErrReader(broken)); !errors.Is(err, broken) {
+	if _, err := parse(iotest.ErrReader(broken)); !errors.Is(err, broken) {
 		t.Errorf("a reader that fails: %v", err)
 	}
 }
@@ -58,13 +67,10 @@ func TestParseHostsSkipsMistakes(t *testing.T) {
 	} {
 		text := "10.0.0.2 before\n" + line + "\n10.0.0.3 after"
 		var skipped []string
-		got, err := api.ParseHostsFunc(strings.NewReader(text), func(err error) { skipped = append(skipped, err.Error()) })
+		got, err := ParseHosts(strings.NewReader(text), func(err error) { skipped = append(skipped, err.Error()) })
 		hosts := map[string][]netip.Addr{"before": addrs("10.0.0.2"), "after": addrs("10.0.0.3")}
 		if err != nil || !reflect.DeepEqual(got, hosts) || !slices.Equal(skipped, []string{want}) {
 			t.Errorf("%q: got %v, %v, skipped %q, want %s", line, got, err, skipped, want)
-		}
-		if got, err := api.ParseHosts(strings.NewReader(text)); err != nil || !reflect.DeepEqual(got, hosts) {
-			t.Errorf("%q without a report: %v, %v", line, got, err)
 		}
 	}
 }
@@ -74,14 +80,14 @@ func TestParseHostsAsSaved(t *testing.T) {
 	const text = "10.0.0.1 web\n10.0.0.2 Db\n"
 	want := map[string][]netip.Addr{"web": addrs("10.0.0.1"), "db": addrs("10.0.0.2")}
 	for _, saved := range []string{"\ufeff" + text, strings.ReplaceAll(text, "\n", " \r\n\r\n"), strings.ReplaceAll(text, "\n", "\r"), text + strings.Repeat("#", 1<<17)} {
-		if got, err := api.ParseHosts(strings.NewReader(saved)); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := parse(strings.NewReader(saved)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%.40q: %v, %v", saved, got, err)
 		}
 	}
-	if _, err := api.ParseHosts(strings.NewReader("\xff\xfe1\x000\x00")); err == nil || err.Error() != "hosts: the text is UTF-16: save it as UTF-8" {
+	if _, err := parse(strings.NewReader("\xff\xfe1\x000\x00")); err == nil || err.Error() != "hosts: the text is UTF-16: save it as UTF-8" {
 		t.Error(err)
 	}
-	if _, err := api.ParseHosts(strings.NewReader("\x00\x00")); err == nil || !strings.HasSuffix(err.Error(), "at most 256 MiB") {
+	if _, err := parse(strings.NewReader("\x00\x00")); err == nil || !strings.HasSuffix(err.Error(), "at most 256 MiB") {
 		t.Error(err)
 	}
 }
@@ -97,10 +103,8 @@ func TestManyAddressesOfAName(t *testing.T) {
 	var done atomic.Bool
 	go func() {
 		defer done.Store(true)
-		hosts, err := api.ParseHosts(&file)
-		l := api.New(&stub{}, api.Config{Names: api.Names{Hosts: hosts}})
-		defer l.Exit()
-		if got := len(l.Net().Names().Hosts["web"]); err != nil || got != n {
+		hosts, err := parse(&file)
+		if got := len(Config{Hosts: hosts}.Clone().Hosts["web"]); err != nil || got != n {
 			t.Errorf("%d addresses, %v", got, err)
 		}
 	}()
@@ -114,13 +118,11 @@ func FuzzParseHosts(f *testing.F) {
 	f.Add("# not binary at first\n:: \x00")
 	f.Add("# not binary at first\n::%\x00 a")
 	f.Fuzz(func(t *testing.T, text string) {
-		hosts, err := api.ParseHosts(strings.NewReader(text))
+		hosts, err := parse(strings.NewReader(text))
 		if err != nil {
 			return
 		}
-		l := api.New(&stub{}, api.Config{Strict: true, Names: api.Names{Hosts: hosts}})
-		defer l.Exit()
-		if got := l.Net().Names().Hosts; !reflect.DeepEqual(got, hosts) {
+		if got := (Config{Hosts: hosts}).Clone().Hosts; !reflect.DeepEqual(got, hosts) {
 			t.Fatalf("kept as %v, read as %v", got, hosts)
 		}
 		var again strings.Builder
@@ -129,7 +131,7 @@ func FuzzParseHosts(f *testing.F) {
 				again.WriteString(a.String() + " " + name + "\n")
 			}
 		}
-		if got, err := api.ParseHosts(strings.NewReader(again.String())); err != nil || !reflect.DeepEqual(got, hosts) {
+		if got, err := parse(strings.NewReader(again.String())); err != nil || !reflect.DeepEqual(got, hosts) {
 			t.Fatalf("%q is read as %v, %v, was %v", again.String(), got, err, hosts)
 		}
 	})
