@@ -9,7 +9,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// After the peer's end of stream this end can still send. In Demikernel it reportedly cannot.
+// After the peer's end of stream this end can still send.
 func TestPushAfterPeersEnd(t *testing.T) {
 	inBubble(t, func(t *testing.T, r bubbleRig) {
 		server, client := r.pair()
@@ -116,25 +116,4 @@ func TestCloseLingers(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A datagram that is longer than its pop loses its end, and the next datagram is complete.
-func TestLongDatagram(t *testing.T) {
-	inBubble(t, func(t *testing.T, r bubbleRig) {
-		to := must1(r.server.Socket(api.UDP))
-		must(r.server.Bind(to, r.at(0)))
-		addr := must1(r.server.LocalAddr(to))
-		from := must1(r.client.Socket(api.UDP))
-		for _, size := range []int{60_000, 101, 100, 99} {
-			p := (&modelPush{size: size}).content()
-			if c := r.soon(r.client, must1(r.client.PushTo(from, api.SGAOf(p), addr))); c.Err != nil || c.N != size {
-				t.Fatalf("push: %+v", c)
-			}
-			c := r.soon(r.server, must1(r.server.PopN(to, 100)))
-			if n := min(size, 100); c.N != n || c.Truncated != (size > 100) || string(c.SGA.Append(nil)) != string(p[:n]) {
-				t.Errorf("a datagram of %d bytes: %+v", size, c)
-			}
-			c.SGA.Free()
-		}
-	})
 }

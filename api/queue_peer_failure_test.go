@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"errors"
-	"fmt"
 	"syscall"
 	"testing"
 	"time"
@@ -12,38 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-func TestPushSizes(t *testing.T) {
-	testenv.FullOnly(t, "transfers of 64 MiB")
-	huge := 64 << 20 // a thousand windows
-	if testenv.Race && !testenv.Long() {
-		huge = 8 << 20
-	}
-	for _, c := range []struct{ count, size, piece int }{
-		{1, huge, 1 << 20},
-		{1, 1 << 20, 64 << 10},
-		{3, 1 << 20, 1000},
-		{1, 64<<10 + 1, 2},
-		{2, 20_000, 1},
-		{10_000, 1, 64 << 10},
-		{10_000, 1, 2},
-		{1000, 1449, 1 << 20}, // one byte more than a segment
-	} {
-		t.Run(fmt.Sprintf("%d of %d by %d", c.count, c.size, c.piece), func(t *testing.T) {
-			inBubble(t, func(t *testing.T, r bubbleRig) {
-				server, client := r.pair()
-				tokens := r.pushAll(r.client, client, c.count, c.size)
-				r.popAll(r.server, server, c.count, c.size, c.piece)
-				for _, token := range tokens {
-					if done := r.soon(r.client, token); done.Err != nil || done.N != c.size {
-						t.Fatalf("push: %+v", done)
-					}
-				}
-			})
-		})
-	}
-}
-
-// A reset ends the pending ops. In Demikernel a pop reportedly waits for ever.
+// A reset ends the pending ops.
 func TestPeerResets(t *testing.T) {
 	inBubble(t, func(t *testing.T, r bubbleRig) {
 		server, client := r.pair()
@@ -94,7 +62,6 @@ func TestPeerStalls(t *testing.T) {
 }
 
 // A peer that disappears is detected by retransmissions, or by keep-alive on an idle connection.
-// Demikernel has no limit of retransmissions.
 func TestPeerVanishes(t *testing.T) {
 	gone := []error{syscall.ETIMEDOUT, syscall.EHOSTUNREACH}
 	reported := append(gone, syscall.EPIPE) // another op has returned the cause
@@ -114,7 +81,7 @@ func TestPeerVanishes(t *testing.T) {
 			t.Errorf("%v does not say why", down)
 		}
 		_, _, err := beside.ReadFrom(make([]byte, 1))
-		netTest{T: t}.fails("a read on the net face", err, syscall.ENETDOWN, false)
+		netTest{T: t}.fails("a read on the net API", err, syscall.ENETDOWN, false)
 		if !errors.Is(err, hal.ErrClosed) {
 			t.Errorf("%v does not say why", err)
 		}

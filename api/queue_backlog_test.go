@@ -100,7 +100,7 @@ func (r bubbleRig) answered(qd api.QD) bool {
 	return c.Err == nil && c.N == hello.Len()
 }
 
-// Unfinished handshakes do not fill the backlog for good. In Demikernel they reportedly do.
+// Unfinished handshakes do not fill the backlog for good.
 func TestUnfinishedHandshakes(t *testing.T) {
 	inBubble(t, func(t *testing.T, r bubbleRig) {
 		ln := must1(r.server.Socket(api.TCP))
