@@ -45,7 +45,7 @@ func (l *loop) listen(addr netip.AddrPort) (bound netip.AddrPort, err error) {
 	if err := l.lib.Listen(l.listener, 4096); err != nil {
 		return bound, err
 	}
-	for range 64 {
+	for range 64 { // so that a busy loop can admit many new clients at once
 		l.lib.Accept(l.listener)
 	}
 	return l.lib.LocalAddr(l.listener)
