@@ -448,7 +448,7 @@ func TestInterceptUntilHostEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withGateway(t, func(t *testing.T, r interceptRig) {
 				client, gateway := netOf(r.client), netOf(r.gateway)
-				must1(gateway.Dial("udp", "10.0.0.1:9")).Write(nil) // a closing host resolves no neighbours
+				must1(gateway.Dial("udp", "10.0.0.1:9")).Write(nil) // a closing host resolves no neighbors
 				must1(gateway.Dial("udp", "[fd00::1]:9")).Write(nil)
 				var results []<-chan error
 				for _, network := range []string{"tcp", "udp"} {

@@ -12,7 +12,7 @@ import (
 )
 
 // TestMisuseTableOnACable runs the table over drivers that share an interface with the kernel. The
-// neighbour is another kernel. The cases share two namespaces; each has a cable and a network of
+// neighbor is another kernel. The cases share two namespaces; each has a cable and a network of
 // its own.
 func TestMisuseTableOnACable(t *testing.T) {
 	testenv.FullOnly(t, "a veth pair for each case")

@@ -39,22 +39,22 @@ var misuseOfConnect = []misuse{
 			qd := w.connecting()
 			return qd, w.result(w.lib.Connect(qd, w.nothing()))
 		}},
-	{call: "connect", name: "again after a cancelled one, during the handshake", demikernel: errNone, linux: syscall.EALREADY, ours: syscall.EALREADY, late: true,
+	{call: "connect", name: "again after a canceled one, during the handshake", demikernel: errNone, linux: syscall.EALREADY, ours: syscall.EALREADY, late: true,
 		run: func(w *testbed) (api.QD, error) {
 			qd := w.tcp()
 			w.cancel(w.lib.Connect(qd, netip.AddrPortFrom(w.silent, 9)))
 			return qd, w.result(w.lib.Connect(qd, w.nothing()))
 		}},
-	{call: "connect", name: "again after a cancelled one, once connected", demikernel: errNone, linux: works, ours: works, late: true,
+	{call: "connect", name: "again after a canceled one, once connected", demikernel: errNone, linux: works, ours: works, late: true,
 		why: "the success is returned once; after that it is EISCONN",
 		run: func(w *testbed) (api.QD, error) {
 			ln := must1(w.far.Listen("tcp4", netip.AddrPortFrom(w.peer, 0).String()))
 			defer ln.Close()
 			for {
 				qd, to := w.tcp(), addrPort(ln.Addr())
-				cancelled := w.cancel(w.lib.Connect(qd, to))
+				canceled := w.cancel(w.lib.Connect(qd, to))
 				must(must1(ln.Accept()).Close()) // so it has succeeded
-				if cancelled {
+				if canceled {
 					err := w.result(w.lib.Connect(qd, to))
 					if again := w.before(w.lib.Connect(qd, to)); !errors.Is(again, syscall.EISCONN) {
 						w.Errorf("once more: %v", again)

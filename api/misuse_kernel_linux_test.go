@@ -97,10 +97,10 @@ var kernelMisuse = map[string]func(*kernelCase) error{
 	"connect/listening":             func(k *kernelCase) error { return unix.Connect(k.listening(), lo(1)) },
 	"connect/while an accept waits": func(k *kernelCase) error { return unix.Connect(k.accepting(), lo(1)) },
 	"connect/while connecting":      func(k *kernelCase) error { return unix.Connect(k.connecting(), lo(1)) },
-	"connect/again after a cancelled one, during the handshake": func(k *kernelCase) error {
+	"connect/again after a canceled one, during the handshake": func(k *kernelCase) error {
 		return unix.Connect(k.connecting(), lo(1))
 	},
-	"connect/again after a cancelled one, once connected": func(k *kernelCase) error {
+	"connect/again after a canceled one, once connected": func(k *kernelCase) error {
 		ln, fd := k.listening(), k.tcp()
 		to := lo(k.port(ln))
 		if err := unix.Connect(fd, to); err != unix.EINPROGRESS {

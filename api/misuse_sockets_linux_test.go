@@ -27,7 +27,7 @@ var kernelDifferences = map[string]kernelDifference{
 	"setoption/128 keep-alive probes": {syscall.EINVAL, "the bound of 127 is the kernel's"},
 }
 
-// TestMisuseTableOnKernelSockets runs the table on package kernel, in a namespace. The neighbour is
+// TestMisuseTableOnKernelSockets runs the table on package kernel, in a namespace. The neighbor is
 // another namespace. The cases share both, one after the other.
 func TestMisuseTableOnKernelSockets(t *testing.T) {
 	if testenv.RunInChild(t) {

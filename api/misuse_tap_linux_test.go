@@ -11,7 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// TestMisuseTableOnTAP runs the table with the kernel as the neighbour. The
+// TestMisuseTableOnTAP runs the table with the kernel as the neighbor. The
 // cases share a namespace; each has a device and a network of its own.
 func TestMisuseTableOnTAP(t *testing.T) {
 	testenv.FullOnly(t, "a TAP device for each case")

@@ -123,7 +123,7 @@ func (m *misuse) operation() string {
 	return m.call
 }
 
-// A testbed is the environment of a case: a LibOS with one neighbour, which is another LibOS or the
+// A testbed is the environment of a case: a LibOS with one neighbor, which is another LibOS or the
 // kernel.
 type testbed struct {
 	testing.TB
@@ -132,13 +132,13 @@ type testbed struct {
 	addr      netip.Addr
 	far       farSide
 	peer      netip.Addr
-	silent    netip.Addr // has a neighbour entry, and never answers
+	silent    netip.Addr // has a neighbor entry, and never answers
 	absent    netip.Addr // an address of the link that no host has
 	late      bool       // the last result was in a completion
 	allocated api.SGA    // of alloc; freed at the end
 }
 
-// A farSide makes the neighbour's sockets. *api.Net is one.
+// A farSide makes the neighbor's sockets. *api.Net is one.
 type farSide interface {
 	Listen(network, address string) (net.Listener, error)
 	Dial(network, address string) (net.Conn, error)
@@ -287,7 +287,7 @@ func (w *testbed) refused() api.QD {
 	return qd
 }
 
-// nothing returns an address of the neighbour without a listener.
+// nothing returns an address of the neighbor without a listener.
 func (w *testbed) nothing() netip.AddrPort { return netip.AddrPortFrom(w.peer, 1) }
 
 // connected returns a connection and its far end.
@@ -301,7 +301,7 @@ func (w *testbed) connected() (api.QD, net.Conn) {
 	return qd, c
 }
 
-// accepted returns a connection that the neighbour has opened.
+// accepted returns a connection that the neighbor has opened.
 func (w *testbed) accepted() api.QD {
 	ln := w.listening()
 	accept := must1(w.lib.Accept(ln))

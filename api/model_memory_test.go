@@ -91,8 +91,8 @@ func (q *modelMemory) complete(o *modelOp, result memoryResult) {
 	q.host.lib.Cancel(o.token) // fails if the completion was taken
 }
 
-// cancelled records a successful call of Cancel.
-func (q *modelMemory) cancelled(o *modelOp) {
+// canceled records a successful call of Cancel.
+func (q *modelMemory) canceled(o *modelOp) {
 	if o.result == nil {
 		q.complete(o, memoryResult{err: syscall.ECANCELED})
 		q.advance()

@@ -23,7 +23,7 @@ type modelOp struct {
 
 	token     api.Token
 	submitted time.Time
-	cancelled bool // Cancel was called with its token
+	canceled  bool // Cancel was called with its token
 	refused   bool // SubmitAll was called on a closed queue
 
 	// At most one of these is the op's queue.
@@ -133,7 +133,7 @@ func (o *modelOp) call(lib *api.LibOS) (api.Token, error) {
 
 // cancel cancels an op. m.mu is held.
 func (h *modelHost) cancel(o *modelOp) {
-	o.cancelled = true
+	o.canceled = true
 	if o.op == api.OpConnect {
 		o.end.s.cut = true
 	}
@@ -142,7 +142,7 @@ func (h *modelHost) cancel(o *modelOp) {
 	case err != nil:
 		h.m.errorf("cancel: %v", err)
 	case o.memory != nil:
-		o.memory.cancelled(o)
+		o.memory.canceled(o)
 	}
 }
 
@@ -163,9 +163,9 @@ func (h *modelHost) got(c api.Completion) {
 		h.seen[o.op.String()+" failed"]++
 	}
 	m.compareFields(o, c)
-	isCancelled := errors.Is(c.Err, syscall.ECANCELED)
-	if isCancelled && !o.cancelled && !o.gone() {
-		m.errorf("nobody has cancelled it: %v", c.Err)
+	isCanceled := errors.Is(c.Err, syscall.ECANCELED)
+	if isCanceled && !o.canceled && !o.gone() {
+		m.errorf("nobody has canceled it: %v", c.Err)
 	}
 	switch {
 	case o.refused:
@@ -174,7 +174,7 @@ func (h *modelHost) got(c api.Completion) {
 			m.errorf("%v on a closed queue: %v", o.op, c.Err)
 		}
 	case o.op == api.OpTimer:
-		if took := time.Since(o.submitted); !isCancelled && (c.Err != nil || took < o.delay) {
+		if took := time.Since(o.submitted); !isCanceled && (c.Err != nil || took < o.delay) {
 			m.errorf("a timer of %v completes after %v: %v", o.delay, took, c.Err)
 		}
 	case o.op == api.OpClose:

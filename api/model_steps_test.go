@@ -306,7 +306,7 @@ func (h *modelHost) dropped(o *modelOp) {
 		case o.push != nil:
 			o.end.pushes--
 			o.push.n = o.push.size
-			o.end.out().holes = o.end.out().holes || o.cancelled // it may have sent a part
+			o.end.out().holes = o.end.out().holes || o.canceled // it may have sent a part
 		case o.pop != nil:
 			o.end.pops--
 			o.end.in().holes = true

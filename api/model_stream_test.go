@@ -285,7 +285,7 @@ func (m *model) drain() (done bool) {
 			case e.side == 0 && s.connecting:
 				done = false
 				continue
-			case e.early(): // the connect failed, or was cancelled and may still succeed
+			case e.early(): // the connect failed, or was canceled and may still succeed
 				e.close(false, false)
 				continue
 			}

@@ -122,8 +122,8 @@ func stacks() string {
 
 // A model is the expected behaviour:
 //
-//   - every token completes once, with the right value in every field, and as cancelled
-//     only if it was cancelled or its queue closed;
+//   - every token completes once, with the right value in every field, and as canceled
+//     only if it was canceled or its queue closed;
 //   - the bytes pushed into one end of a stream come out of the other, in order and without a gap;
 //     all of them if neither end was cut off (see stream.cut);
 //   - a datagram arrives whole, or cut to the size of the pop, at the socket that it was sent to,

@@ -12,7 +12,7 @@ import (
 )
 
 // A server with several addresses answers from the address that the request was sent to, in both
-// APIs. This also holds for datagrams that need fragments, and for a neighbour that is not resolved
+// APIs. This also holds for datagrams that need fragments, and for a neighbor that is not resolved
 // yet.
 func TestAnswersFromTheAddressAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -101,7 +101,7 @@ func TestMemoryQueueFull(t *testing.T) {
 		must(l.Cancel(ids[3]))
 		c := wait(t, l, ids[3])
 		if !errors.Is(c.Err, syscall.ECANCELED) || c.N != 0 || c.SGA.Len() != 1 {
-			t.Errorf("a cancelled push: %+v", c)
+			t.Errorf("a canceled push: %+v", c)
 		}
 		for _, want := range []string{"a", "b", "c", "e"} {
 			if got := pop(t, l, qd); got != want {

@@ -90,12 +90,12 @@ func TestCancelSparesASharedLookup(t *testing.T) {
 
 		cancelSecond()
 		l.dialsEnd(context.Canceled, second)
-		l.queried("a waiting dial is cancelled", "udp A www.test.")
+		l.queried("a waiting dial is canceled", "udp A www.test.")
 		cancelFirst()
 		l.dialsEnd(context.Canceled, first)
 		l.took("the cancels", 0)
 		l.dialsEnd(nil, third, fourth)
-		l.queried("the repeats after the first dial is cancelled", slices.Repeat([]string{"udp A www.test."}, 3)...)
+		l.queried("the repeats after the first dial is canceled", slices.Repeat([]string{"udp A www.test."}, 3)...)
 	})
 }
 
@@ -127,7 +127,7 @@ func TestLastCancelEndsASharedLookup(t *testing.T) {
 		l.took("the cancels", 0)
 		l.queried("two dials", "udp A www.test.")
 		l.dialsEnd(context.Canceled, l.startDial(firstCtx, 0, "udp4", "www.test"))
-		l.queried("a dial that was cancelled before")
+		l.queried("a dial that was canceled before")
 		l.dialsEnd(nil, l.startDial(ctx, 0, "udp4", "www.test"))
 		l.queried("a later dial", "udp A www.test.")
 	})

@@ -170,7 +170,7 @@ func (o *Op) reset() {
 	o.Mark = 0
 }
 
-// Ticket returns the name by which this use of the op can be cancelled. Call it
+// Ticket returns the name by which this use of the op can be canceled. Call it
 // before Submit: afterwards the op may be done, and in use for another call.
 func (o *Op) Ticket() Ticket { return Ticket{o, o.gen.Load()} }
 

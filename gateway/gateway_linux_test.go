@@ -74,8 +74,8 @@ func TestLinuxGuest(t *testing.T) {
 
 	// The kernel asks for the router's link address anew. It would remove its route after an answer without the router flag.
 	route := strings.Fields(ns.Run("ip", "-6", "route", "show", "default"))
-	ns.Run("ip", "neighbour", "change", route[2], "dev", "rt0", "nud", "probe", "router")
-	testenv.WaitUntil(t, "an answer of the router", func() bool { return strings.Contains(ns.Run("ip", "neighbour", "show", route[2]), "REACHABLE") })
+	ns.Run("ip", "neighbor", "change", route[2], "dev", "rt0", "nud", "probe", "router")
+	testenv.WaitUntil(t, "an answer of the router", func() bool { return strings.Contains(ns.Run("ip", "neighbor", "show", route[2]), "REACHABLE") })
 	if got := ns.Run("ip", "-6", "route", "show", "default"); !strings.Contains(got, "mtu 1400") {
 		t.Errorf("the default route is %q", got)
 	}

@@ -97,7 +97,7 @@ func (s *socket) connect(op *api.Op) (done bool) {
 	return true
 }
 
-// hasConnected reports whether a stream is, or was, connected. After a cancelled connect the
+// hasConnected reports whether a stream is, or was, connected. After a canceled connect the
 // handshake may still succeed, and no op reports it; so the state is read from the kernel.
 func (s *socket) hasConnected() bool {
 	if !s.connected && s.dialed {

@@ -40,7 +40,7 @@ func TestTooManyGroups(t *testing.T) {
 	}
 }
 
-// Datagrams for an unresolved neighbour fill the send buffer, so the last pushes have to wait.
+// Datagrams for an unresolved neighbor fill the send buffer, so the last pushes have to wait.
 func TestConnectWaitsForEarlierDatagrams(t *testing.T) {
 	testenv.Need(t, "tap", netlab.Available())
 	lab := netlab.New(t)

@@ -16,7 +16,7 @@ import (
 type direction struct {
 	ops   api.OpList
 	op    *api.Op // being executed; it is in no list
-	cause error   // why op is cancelled
+	cause error   // why op is canceled
 
 	// call executes an op, and setDeadline bounds its time. Ops wait while call is nil:
 	// until a datagram socket is bound, or a stream is connected.

@@ -168,7 +168,7 @@ func arpMessage(op uint16, from hal.MAC, fromIP netip.Addr, to hal.MAC, toIP net
 	return append(append(b, to[:]...), toIP.AsSlice()...)
 }
 
-// neighborMessage returns the body of a neighbour advertisement or solicitation (RFC 4861, sections 4.3
+// neighborMessage returns the body of a neighbor advertisement or solicitation (RFC 4861, sections 4.3
 // and 4.4).
 func neighborMessage(typ byte, flags uint32, target netip.Addr, mac hal.MAC) []byte {
 	b := be.AppendUint32([]byte{typ, 0, 0, 0}, flags)

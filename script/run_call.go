@@ -45,7 +45,7 @@ func (r *runner) pollCompletions() {
 	var cs [16]api.Completion
 	for n := r.lib.Poll(cs[:]); n > 0; n = r.lib.Poll(cs[:]) {
 		for _, c := range cs[:n] {
-			if p := r.tokens[c.Token]; p != nil { // else the op was cancelled by cancelOp
+			if p := r.tokens[c.Token]; p != nil { // else the op was canceled by cancelOp
 				delete(r.tokens, c.Token)
 				p.setResult(&c, r.now)
 				r.trace.completed(r.now, &r.s.steps[p.step], p)

@@ -10,7 +10,7 @@ import (
 )
 
 // receive handles a frame that the host has sent. Packets for the script wait for their line.
-// Packets that only the link needs are answered as a neighbour would.
+// Packets that only the link needs are answered as a neighbor would.
 func (r *runner) receive(frame []byte) error {
 	p := decode(frame)
 	s := &r.s.settings
@@ -39,8 +39,8 @@ func (r *runner) receive(frame []byte) error {
 }
 
 // isBackground reports whether the script has no line for a packet: before the script begins, for
-// messages about routers and multicast listeners, and for ARP and neighbour discovery if the runner
-// answers them. Neighbour solicitations that check an address are always background.
+// messages about routers and multicast listeners, and for ARP and neighbor discovery if the runner
+// answers them. Neighbor solicitations that check an address are always background.
 func (r *runner) isBackground(p *packet) bool {
 	s := &r.s.settings
 	if !r.started {
@@ -62,7 +62,7 @@ func (r *runner) isBackground(p *packet) bool {
 	return false
 }
 
-// answer replies to ARP and neighbour solicitations, for every address except the host's.
+// answer replies to ARP and neighbor solicitations, for every address except the host's.
 func (r *runner) answer(p *packet) error {
 	s := &r.s.settings
 	var frame []byte

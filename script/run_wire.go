@@ -182,7 +182,7 @@ func (r *runner) transport(p *packet, f *conversation, src, dst netip.AddrPort) 
 	return next, icmpMessage(p, p.icmp.id.v<<16|p.icmp.seq.v&0xffff, data), nil
 }
 
-// neighborFlags returns the flags of a neighbour message. An advertisement is solicited and has the
+// neighborFlags returns the flags of a neighbor message. An advertisement is solicited and has the
 // override flag.
 func neighborFlags(typ uint32) uint32 {
 	if typ == 136 {

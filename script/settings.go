@@ -38,7 +38,7 @@ type settings struct {
 	sndbuf     int
 	rack       bool
 	acked      bool
-	neighbors  bool   // the runner answers ARP and neighbour discovery
+	neighbors  bool   // the runner answers ARP and neighbor discovery
 	isn        uint32 // the script's initial sequence number
 	seed       uint64
 	tolerance  time.Duration

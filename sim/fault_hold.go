@@ -8,7 +8,7 @@ import (
 
 // Hold keeps the packets from one host to another in the network until release is called. They then
 // arrive all at once, in their original order. Packets that are already in flight are held too. ARP
-// and neighbour discovery are not held, because the opposite direction needs them.
+// and neighbor discovery are not held, because the opposite direction needs them.
 //
 // Link faults apply first, so a frame that a link drops is not held. TCP retransmissions are held
 // like any other packet. If several holds apply to the same two hosts, frames arrive when the last
@@ -66,7 +66,7 @@ func (b *barriers) deliverHeld() {
 	}
 }
 
-// isAddressResolution reports whether a frame is ARP, or neighbour discovery (RFC 4861).
+// isAddressResolution reports whether a frame is ARP, or neighbor discovery (RFC 4861).
 func isAddressResolution(data []byte) bool {
 	const icmpv6, routerSolicitation, redirect = 58, 133, 137
 	h, _ := offload.Parse(data)

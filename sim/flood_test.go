@@ -96,7 +96,7 @@ func serveDuringFlood(w *World, tcp string, cores int) {
 	bound := uplink.longestDelay(f.longestReply()) + transmissionTime(2*8<<10) + 4*DefaultDelay
 	var slowest time.Duration
 	for i := 0; !isClosed(ended); i++ {
-		if i == honestClients { // the flood must not keep the host from resolving another neighbour
+		if i == honestClients { // the flood must not keep the host from resolving another neighbor
 			dialBackEnd()
 		}
 		slowest = max(slowest, echoLatency(w, conns[i%len(conns)]))

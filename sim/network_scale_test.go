@@ -12,7 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// More clients than a host can have neighbours call a server at the same moment. They are on
+// More clients than a host can have neighbors call a server at the same moment. They are on
 // networks of their own, behind a router. The short form has fewer.
 func TestManyHosts(t *testing.T) {
 	clients := testenv.Size(20, 60, 1000)

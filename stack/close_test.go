@@ -136,7 +136,7 @@ func TestCloseSendsAllResets(t *testing.T) {
 		"full device, several cores": {4, 4, "room"},
 		"full device, shared queue":  {4, 1, "room"},
 		"inside the device":          {1, 1, "delay"},
-		"unresolved neighbour":       {1, 1, "neighbour"},
+		"unresolved neighbor":        {1, 1, "neighbor"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEachTCP(t, func(t *testing.T, cfg Config) {
@@ -156,7 +156,7 @@ func TestCloseSendsAllResets(t *testing.T) {
 					case "room":
 						full.is.Store(true)
 						time.AfterFunc(time.Second, func() { full.is.Store(false) })
-					case "neighbour":
+					case "neighbor":
 						server.own.do(func() { server.own.st.ClearNeighbors(server.own.links[0].id, iphdr.EtherIPv4) })
 					}
 					if err := server.Close(); err != nil {
@@ -190,7 +190,7 @@ func TestCloseCountsUnsentResets(t *testing.T) {
 			for range 20 {
 				connectTo(client, socketOf(t, client, api.TCP), "10.0.0.1:80") // the SYNs get no resets, which would count
 			}
-			// The count includes a few probes of the neighbour.
+			// The count includes a few probes of the neighbor.
 			if err := <-closed; err == nil || !regexp.MustCompile(`\(1\d discarded\)`).MatchString(err.Error()) {
 				t.Errorf("Close: %v", err)
 			}

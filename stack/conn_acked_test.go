@@ -83,7 +83,7 @@ func TestAckedToItself(t *testing.T) {
 	transfer(t, h, h, sa, sb, 1<<20, 3)
 }
 
-// Without an acknowledgement a push waits until it is cancelled, its connection fails, or
+// Without an acknowledgement a push waits until it is canceled, its connection fails, or
 // its socket is closed. Pushes complete in order.
 func TestAckedWaits(t *testing.T) {
 	t.Parallel()
@@ -101,7 +101,7 @@ func TestAckedWaits(t *testing.T) {
 		}
 		a.Cancel(second.ticket, syscall.ECANCELED)
 		if r := await(t, a, second); !errors.Is(r.Err, syscall.ECANCELED) || r.N != 20 {
-			t.Errorf("cancelled: %+v", r)
+			t.Errorf("canceled: %+v", r)
 		}
 		b.own.loop.Unlock()
 		b.Turn()

@@ -192,7 +192,7 @@ func TestOpsAfterCoalescedWrites(t *testing.T) {
 	a.Turn()
 	for i, f := range fs {
 		if r := await(t, a, f); r.Err != nil || r.N != 100 {
-			t.Errorf("write %d, cancelled too late: %+v", i, r)
+			t.Errorf("write %d, canceled too late: %+v", i, r)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func TestHeapStaysWithinMemoryLimit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCrowd(t, Config{WriteBuffer: writeBuffer, Limits: Limits{Memory: limit}})
 			c.acks = false
-			for peer := range 50 { // the host allocates its neighbours, and what all connections share
+			for peer := range 50 { // the host allocates its neighbors, and what all connections share
 				c.add(1, 2+peer)
 				c.upload(2000)
 				c.read(4000)

@@ -42,9 +42,9 @@ func TestWriteGoesOn(t *testing.T) {
 	}
 }
 
-// The progress of a cancelled write does not affect the next write, also if that uses the
+// The progress of a canceled write does not affect the next write, also if that uses the
 // same op.
-func TestWriteAfterOneThatWasCancelled(t *testing.T) {
+func TestWriteAfterOneThatWasCanceled(t *testing.T) {
 	a, b := pair(t, Config{ReadBuffer: 64 << 10, WriteBuffer: 64 << 10}, loopback.Config{})
 	near, far := join(t, a, b, api.TCP4, "10.0.0.2:7")
 	op := api.NewOp()
@@ -60,7 +60,7 @@ func TestWriteAfterOneThatWasCancelled(t *testing.T) {
 	a.Cancel(begin(bytes.Repeat([]byte("x"), 1<<20)), syscall.ECANCELED)
 	first := await(t, a, flight{done: done})
 	if first.Err != syscall.ECANCELED || first.N == 0 || first.N == 1<<20 {
-		t.Fatalf("cancelled: %+v", first)
+		t.Fatalf("canceled: %+v", first)
 	}
 	begin(bytes.Repeat([]byte("y"), 200_000))
 	var got []byte

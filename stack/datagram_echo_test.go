@@ -10,7 +10,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 )
 
-// Each request to an absent neighbour is an error of a read, but only for a socket that has asked for that.
+// Each request to an absent neighbor is an error of a read, but only for a socket that has asked for that.
 func TestEchoErrors(t *testing.T) {
 	for _, test := range []struct {
 		network api.Network

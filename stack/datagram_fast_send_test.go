@@ -111,7 +111,7 @@ func descend(f func(), top *byte, at uintptr) uintptr {
 	return descend(f, top, at)
 }
 
-// The fast path checks a neighbour only after its entry has changed. A stale entry must still be probed.
+// The fast path checks a neighbor only after its entry has changed. A stale entry must still be probed.
 func TestDatagramsProbeStaleNeighbors(t *testing.T) {
 	w := newWorld(t, 1)
 	stacktest.NewMovable(w.link(), hal.MAC{2, 0, 0, 0, 0, 0x11})

@@ -23,7 +23,7 @@ func TestDatagramsDoNotDependOnTheLastDestination(t *testing.T) {
 }
 
 // sendToRandomPeers returns the results and the frames of a fixed sequence of writes, during which
-// neighbours change their MAC addresses. With forgets, each write has to look up its route.
+// neighbors change their MAC addresses. With forgets, each write has to look up its route.
 func sendToRandomPeers(t *testing.T, forgets bool) (outcomes []string) {
 	addr, prefix := netip.MustParseAddr, netip.MustParsePrefix
 	other, far, err := loopback.Pair(loopback.Config{MAC: hal.MAC{2, 0, 0, 0, 1, 1}})

@@ -153,7 +153,7 @@ func TestDropsOfTheIPLayerAreCounted(t *testing.T) {
 	w, g := newPeerWorld(t)
 	packet := func(from, to string, proto uint8) []byte {
 		a, b := netip.MustParseAddr(from), netip.MustParseAddr(to)
-		body := []byte{135, 0, 0, 99, 0, 12, 0, 0, 1, 2, 3, 4} // a datagram, or a neighbour solicitation that is cut
+		body := []byte{135, 0, 0, 99, 0, 12, 0, 0, 1, 2, 3, 4} // a datagram, or a neighbor solicitation that is cut
 		at := 6
 		if proto == 58 {
 			at, body[3] = 2, 0
@@ -182,7 +182,7 @@ func TestDropsOfTheIPLayerAreCounted(t *testing.T) {
 		{"SCTP over IPv4", packet("10.0.0.2", "10.0.0.1", 132), &s.UnknownProtocol},
 		{"SCTP over IPv6", packet("fd00::2", "fd00::1", 132), &s.UnknownProtocol},
 		{"ARP that is cut", frame(0x0806, 0, 1, 8, 0, 6, 4, 0, 1), &s.Malformed},
-		{"a neighbour solicitation that is cut", packet("fd00::2", "fd00::1", 58), &s.Malformed},
+		{"a neighbor solicitation that is cut", packet("fd00::2", "fd00::1", 58), &s.Malformed},
 	} {
 		s = w.h.Stats().IP
 		*c.counter++

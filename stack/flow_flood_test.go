@@ -37,7 +37,7 @@ func (c *testPeer) connectDuringFlood(network byte, moveTo func(queue int)) {
 		c.peerAddr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{network, 0, 1, byte(i)}), c.peerAddr.Port())
 		moveTo(i)
 		c.flood(network, syns/clients/10)
-		if network == onLinkNetwork { // a new neighbour first asks for the host's MAC address
+		if network == onLinkNetwork { // a new neighbor first asks for the host's MAC address
 			c.send(ether(hal.Broadcast, c.mac, 0x0806, arpPacket(1, c.mac, c.peerAddr.Addr(), hal.MAC{}, c.hostAddr.Addr())))
 			c.settle()
 		}

@@ -82,8 +82,8 @@ func TestWaitingPopEndsWithItsStream(t *testing.T) {
 	}
 }
 
-// A cancelled pop takes no byte, and a dropped one takes its own. The pop behind it gets the rest, even if a third is cancelled.
-func TestWaitingPopIsCancelledOrDropped(t *testing.T) {
+// A canceled pop takes no byte, and a dropped one takes its own. The pop behind it gets the rest, even if a third is canceled.
+func TestWaitingPopIsCanceledOrDropped(t *testing.T) {
 	for _, test := range []struct {
 		cancel, busy bool // busy: the other pops go through the mailbox
 		rest         string
@@ -133,7 +133,7 @@ func TestWaitingPopsRaceWithBytes(t *testing.T) {
 				tk.send(p)
 			}
 		}()
-		var sent, next, unsure int // unsure: how many pops were cancelled and dropped since the last byte was read
+		var sent, next, unsure int // unsure: how many pops were canceled and dropped since the last byte was read
 		read := func(pop api.Token, mayFail error) {
 			got, err := tk.popped(pop)
 			if err != nil && (got != "" || !errors.Is(err, mayFail)) {

@@ -103,7 +103,7 @@ func TestFlowsFollowTheLinkAddress(t *testing.T) {
 	})
 }
 
-// A peer that changes its link address without an announcement is found again, by neighbour unreachability detection.
+// A peer that changes its link address without an announcement is found again, by neighbor unreachability detection.
 func TestFlowsFindSilentlyMovedPeer(t *testing.T) {
 	inBothFamilies(t, func(t *testing.T, c *testPeer) {
 		c.write(10)
@@ -113,7 +113,7 @@ func TestFlowsFindSilentlyMovedPeer(t *testing.T) {
 	})
 }
 
-// Acknowledgements show that a neighbour is reachable, so the host does not ask for it (RFC 4861, section 7.3.1).
+// Acknowledgements show that a neighbor is reachable, so the host does not ask for it (RFC 4861, section 7.3.1).
 func TestFlowsConfirmTheNeighbor(t *testing.T) {
 	for _, family := range families {
 		for _, pause := range []time.Duration{300 * time.Millisecond, 3 * time.Second} {

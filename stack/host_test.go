@@ -215,7 +215,7 @@ func TestConfigErrors(t *testing.T) {
 		{"an address twice", func(d hal.Device) Config {
 			return Config{Interfaces: []Interface{{Device: d, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24"), netip.MustParsePrefix("10.0.0.1/8")}}}}
 		}, "10.0.0.1 is listed twice"},
-		{"neighbour without address", func(d hal.Device) Config {
+		{"neighbor without address", func(d hal.Device) Config {
 			return Config{Interfaces: []Interface{{Device: d, Neighbors: []Neighbor{{MAC: routerMAC}}}}}
 		}, "has no valid address"},
 		{"route without interface", func(hal.Device) Config {

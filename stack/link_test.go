@@ -39,7 +39,7 @@ func mustDrainAtOnce(t *testing.T, h *Host) {
 	}
 }
 
-// The program has closed none of its sockets, and a datagram still waits for a neighbour.
+// The program has closed none of its sockets, and a datagram still waits for a neighbor.
 func TestHostWithoutDeviceIsNotReadyAndDrainsAtOnce(t *testing.T) {
 	forEachTCP(t, func(t *testing.T, cfg Config) {
 		synctest.Test(t, func(t *testing.T) {

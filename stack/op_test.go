@@ -45,7 +45,7 @@ func TestCancelOfMany(t *testing.T) {
 		tickets[i] = op.Ticket()
 		h.Submit(op)
 	}
-	mustFinish(t, "cancelling, the youngest first", func() {
+	mustFinish(t, "canceling, the youngest first", func() {
 		for i := range tickets {
 			h.Cancel(tickets[len(tickets)-1-i], syscall.ECANCELED)
 		}

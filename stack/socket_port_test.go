@@ -71,9 +71,9 @@ func TestConnectedSocketFreesItsPort(t *testing.T) {
 		{"established", "10.0.0.2:80", "[fd00::2]:80", false, nil},
 		{"refused", "10.0.0.2:81", "[fd00::2]:81", false, syscall.ECONNREFUSED},
 		{"refused by the host itself", "127.0.0.1:81", "[::1]:81", false, syscall.ECONNREFUSED},
-		{"no neighbour", "10.0.0.9:80", "[fd00::9]:80", false, syscall.EHOSTUNREACH},
+		{"no neighbor", "10.0.0.9:80", "[fd00::9]:80", false, syscall.EHOSTUNREACH},
 		{"no route", "10.9.0.9:80", "[fd09::9]:80", false, syscall.ENETUNREACH},
-		{"cancelled", "10.0.0.8:80", "[fd00::8]:80", false, context.Canceled},
+		{"canceled", "10.0.0.8:80", "[fd00::8]:80", false, context.Canceled},
 		{"datagrams", "10.0.0.2:80", "[fd00::2]:80", true, nil},
 	}
 	forEachPortTable(t, func(t *testing.T, h *Host) {

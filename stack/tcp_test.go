@@ -138,12 +138,12 @@ func TestCancel(t *testing.T) {
 	second := submit(a, api.Request{Kind: api.KindRead, Sock: ca, Bufs: [][]byte{make([]byte, 1)}})
 	a.Cancel(second.ticket, cause)
 	if r := await(t, a, second); r.Err != cause {
-		t.Errorf("cancelled: %+v", r)
+		t.Errorf("canceled: %+v", r)
 	}
 	a.Cancel(second.ticket, cause) // late
 	a.Cancel(first.ticket, cause)
 	if r := await(t, a, first); r.Err != cause {
-		t.Errorf("cancelled: %+v", r)
+		t.Errorf("canceled: %+v", r)
 	}
 }
 

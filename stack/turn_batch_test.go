@@ -19,7 +19,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 )
 
-// A sender is a host in a world, with a UDP socket and with resolved neighbours. It has no background poller, and its clock
+// A sender is a host in a world, with a UDP socket and with resolved neighbors. It has no background poller, and its clock
 // advances only when the test sets it. So it shows what happens while a program computes and no other goroutine runs.
 type sender struct {
 	*world

@@ -21,7 +21,7 @@ import (
 
 var neighborMAC = hal.MAC{2, 0, 0, 0, 0, 9}
 
-// neighborRequest returns an ARP request or a neighbour solicitation for the host.
+// neighborRequest returns an ARP request or a neighbor solicitation for the host.
 func neighborRequest(from netip.Addr, mac hal.MAC) []byte {
 	if from.Is4() {
 		return stacktest.Ether(hal.Broadcast, mac, iphdr.EtherARP, stacktest.ARP(1, mac, from, hal.MAC{}, scriptedHost))
@@ -30,7 +30,7 @@ func neighborRequest(from netip.Addr, mac hal.MAC) []byte {
 	return stacktest.Ether(scriptedMAC, mac, iphdr.EtherIPv6, stacktest.ICMP6(from, scriptedHost6, body))
 }
 
-// neighborReply returns an ARP reply or a solicited neighbour advertisement.
+// neighborReply returns an ARP reply or a solicited neighbor advertisement.
 func neighborReply(from netip.Addr, mac hal.MAC) []byte {
 	if from.Is4() {
 		return stacktest.Ether(scriptedMAC, mac, iphdr.EtherARP, stacktest.ARP(2, mac, from, scriptedMAC, scriptedHost))

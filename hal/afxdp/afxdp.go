@@ -28,7 +28,7 @@
 //
 // A host that is configured with the address "kernel" adds the key addr=kernel to the spec. The
 // device then receives only the unicast packets for the ports on which the host listens, and copies
-// of ICMP errors, later fragments, ARP replies and neighbour advertisements. The filter has room for
+// of ICMP errors, later fragments, ARP replies and neighbor advertisements. The filter has room for
 // 16,384 ports, and a port on all addresses of both IP versions counts twice.
 //
 // Some frames miss the XDP program, such as those that Cilium delivers with bpf_redirect_peer. The

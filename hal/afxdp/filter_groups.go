@@ -28,7 +28,7 @@ var (
 	solicitedNodes = netip.MustParsePrefix("ff02::1:ff00:0/104")
 )
 
-// isControlGroup reports whether hosts join a group for IGMP or neighbour discovery. The kernel may need
+// isControlGroup reports whether hosts join a group for IGMP or neighbor discovery. The kernel may need
 // such a group at any moment.
 func isControlGroup(group netip.Addr) bool {
 	return group == allSystems || group == allNodes || solicitedNodes.Contains(group)

@@ -60,7 +60,7 @@ const (
 // icmp4Shared are the ICMP types that both receive: unreachable, time exceeded, parameter problem.
 var icmp4Shared = []uint8{3, 11, 12}
 
-// icmp6Shared returns the ICMPv6 types that both receive: the four errors and neighbour
+// icmp6Shared returns the ICMPv6 types that both receive: the four errors and neighbor
 // advertisements. With byListener, solicitations tell us the sender's MAC address. A host that
 // configures itself needs multicast listener queries, router advertisements and redirects.
 func (k kind) icmp6Shared() []uint8 {

@@ -31,7 +31,7 @@ type peer struct {
 	conn *net.UDPConn
 }
 
-// peer opens a device and adds its addresses to the neighbour table of the kernel at the far
+// peer opens a device and adds its addresses to the neighbor table of the kernel at the far
 // end.
 func (v variant) peer(t testing.TB, at netip.Addr) *peer {
 	t.Helper()

@@ -74,7 +74,7 @@ func (d *device) setGroups(macs []hal.MAC) error {
 }
 
 // groupMACs returns up to maxGroups MAC addresses for groups, and whether that covers all groups.
-// Link-local groups come first, because neighbour discovery depends on them.
+// Link-local groups come first, because neighbor discovery depends on them.
 func groupMACs(groups []netip.Addr) (macs []hal.MAC, isComplete bool) {
 	for _, linkLocal := range []bool{true, false} {
 		for _, group := range groups {

@@ -79,7 +79,7 @@ func (l *lab) packetMax() int { return hal.EthernetHeaderLen + l.info.MTU }
 // longest is the largest size for which Alloc must not fail.
 func (l *lab) longest() int { return max(l.packetMax(), l.info.GSOMax) }
 
-// sizes returns packet lengths to test: limits and their neighbours.
+// sizes returns packet lengths to test: limits and their neighbors.
 func (l *lab) sizes() []int {
 	var s []int
 	for _, n := range []int{minPacket, minPacket + 1, 191, 192, 193, 256, 1000, 1514, 4096, l.packetMax() - 1, l.packetMax()} {

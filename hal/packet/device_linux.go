@@ -91,7 +91,7 @@ func (d *device) linkState() (l hal.Link, sharedMAC bool) {
 }
 
 // updateLink reads the interface's MAC address and MTU, and reports whether a change matters to the
-// device's user. Our MAC address stays the same, because peers have it in their neighbour tables.
+// device's user. Our MAC address stays the same, because peers have it in their neighbor tables.
 // If the interface gets another one, it has to receive for ours too. If it cannot, the device
 // fails.
 func (d *device) updateLink() (changed bool) {

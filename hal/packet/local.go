@@ -21,7 +21,7 @@ func rulesFor(mac hal.MAC, l hal.Local) filterRules {
 		if a.Is4() {
 			r.any4 = true
 		} else {
-			r.addrs = append(r.addrs, allNodes, solicited(a)) // for neighbour discovery
+			r.addrs = append(r.addrs, allNodes, solicited(a)) // for neighbor discovery
 		}
 	}
 	if len(l.Groups) > maxGroups {

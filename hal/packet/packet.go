@@ -56,7 +56,7 @@
 // A host that is configured with the address "kernel" adds the key addr=kernel to the spec. The
 // conditions above do not apply then, and ipvlan interfaces work too. The device receives only the
 // unicast packets for the ports on which the host listens, and copies of ICMP errors, later
-// fragments, ARP replies and neighbour advertisements. The host reserves these ports in the kernel.
+// fragments, ARP replies and neighbor advertisements. The host reserves these ports in the kernel.
 //
 // If the kernel tracks connections, the host lets the kernel serve all connections. The key
 // ignore-conntrack turns this fallback off, at a cost that docs/reference/addresses.md describes.

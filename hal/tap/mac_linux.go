@@ -11,7 +11,7 @@ import (
 )
 
 // stableMAC returns a MAC address for our end of an interface. It stays the same while
-// the namespace exists, because other stations keep it in their neighbour tables. It
+// the namespace exists, because other stations keep it in their neighbor tables. It
 // depends on the host name and on the namespace of the calling thread, since two machines
 // or two namespaces may have interfaces of one name. It is locally administered (IEEE Std
 // 802, section 8.4.4).

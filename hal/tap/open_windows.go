@@ -35,7 +35,7 @@ func open(c Config) (hal.Device, error) {
 const howTo = "installed with OpenVPN, as TAP-Windows; opening it may need an administrator"
 
 // stableMAC returns a MAC address for our end of an adapter. It is the same each time,
-// because other stations keep it in their neighbour tables. It is locally administered.
+// because other stations keep it in their neighbor tables. It is locally administered.
 func stableMAC(name string) hal.MAC {
 	host, _ := os.Hostname() // if it fails, the name still differs in most cases
 	sum := sha256.Sum256(fmt.Appendf(nil, "ringtail tap %s %s", name, host))

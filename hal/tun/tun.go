@@ -18,7 +18,7 @@
 //
 // Devices of package hal carry Ethernet frames, so this device adds an Ethernet header to each
 // received packet, and strips the header from each sent packet. It answers the host's ARP requests
-// and neighbour solicitations itself, for every address. The MAC addresses are synthetic. They
+// and neighbor solicitations itself, for every address. The MAC addresses are synthetic. They
 // appear in packet captures of the device, but no other host sees them.
 package tun
 

@@ -32,7 +32,7 @@
 // stream waits until the first guest disconnects, and its datagrams are dropped until the first
 // guest's socket is closed. With "connect", the peer must exist when the device is opened, but may
 // restart later. [hal.Info].Guests counts the guests, so that a host can discard the previous
-// guest's neighbour entries and leases.
+// guest's neighbor entries and leases.
 //
 // If the guest stops reading, the host's writes are delayed. After 100 ms, for example because the
 // virtual machine is paused, the device drops frames until the guest reads again, and counts them

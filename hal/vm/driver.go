@@ -81,7 +81,7 @@ func open(s hal.Spec) (hal.Device, error) {
 }
 
 // stableMAC returns an address for one end of a socket. It is the same after a restart, because the peer keeps it in its
-// neighbour table and its leases.
+// neighbor table and its leases.
 func stableMAC(path string, connect bool) hal.MAC {
 	abs, _ := filepath.Abs(path) // if it fails, the two ends still differ
 	h := fnv.New64a()

@@ -59,7 +59,7 @@ func open(s hal.Spec) (hal.Device, error) {
 // quadratic and each dial slow.
 const maxRoutes = 1024
 
-// The gateways of all routes. Without them the host would keep a neighbour for every destination. They must not be
+// The gateways of all routes. Without them the host would keep a neighbor for every destination. They must not be
 // addresses that a file gives to the host, as fe80::1 is.
 var gateway4, gateway6 = netip.MustParseAddr("169.254.255.254"), netip.MustParseAddr("fe80::ffff:fffe")
 

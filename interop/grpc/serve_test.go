@@ -18,9 +18,9 @@ import (
 	"github.com/ringtail-net/ringtail/interop/internal/rig"
 )
 
-// cancelled delays the answer of cancel_after_begin until the cancel has arrived. The suite
+// canceled delays the answer of cancel_after_begin until the cancel has arrived. The suite
 // does not do that, and the case fails if the answer is faster than the cancel.
-func cancelled(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+func canceled(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	md, _ := metadata.FromIncomingContext(stream.Context())
 	if info.FullMethod == testgrpc.TestService_StreamingInputCall_FullMethodName && len(md["key1"]) > 0 {
 		stream = delayedStream{stream}

@@ -140,7 +140,7 @@ func TestKeepAlive(t *testing.T) {
 // A timeout or cancel of the client ends the request, also at the server.
 func TestTimeoutAndCancel(t *testing.T) {
 	rig.Each(t, func(r *rig.Rig) {
-		late, cancelled := make(chan error, 1), make(chan error, 1)
+		late, canceled := make(chan error, 1), make(chan error, 1)
 		hang := func(ended chan error) http.HandlerFunc {
 			return func(w http.ResponseWriter, req *http.Request) {
 				w.Write([]byte("begun"))
@@ -151,7 +151,7 @@ func TestTimeoutAndCancel(t *testing.T) {
 		}
 		mux := http.NewServeMux()
 		mux.Handle("/late", hang(late))
-		mux.Handle("/cancelled", hang(cancelled))
+		mux.Handle("/canceled", hang(canceled))
 		url := serve(r, &http.Server{Handler: mux})
 
 		slow := client(r)
@@ -168,7 +168,7 @@ func TestTimeoutAndCancel(t *testing.T) {
 		}
 
 		ctx, cancel := context.WithCancel(r.Context())
-		req, _ := http.NewRequestWithContext(ctx, "GET", url+"/cancelled", nil)
+		req, _ := http.NewRequestWithContext(ctx, "GET", url+"/canceled", nil)
 		resp, err = client(r).Do(req)
 		if err != nil {
 			r.Fatal(err)
@@ -176,9 +176,9 @@ func TestTimeoutAndCancel(t *testing.T) {
 		defer resp.Body.Close()
 		cancel()
 		if _, err := io.ReadAll(resp.Body); !errors.Is(err, context.Canceled) {
-			r.Errorf("a cancelled request: %v", err)
+			r.Errorf("a canceled request: %v", err)
 		}
-		await(r, "the server notices the cancel", cancelled)
+		await(r, "the server notices the cancel", canceled)
 	})
 }
 

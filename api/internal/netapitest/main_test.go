@@ -113,7 +113,7 @@ type testbed struct {
 	broadcast netip.Addr // of the link, with IPv4
 
 	// These are set only in testbeds for rows that need them.
-	silent         netip.Addr    // has a neighbour entry, and never answers
+	silent         netip.Addr    // has a neighbor entry, and never answers
 	unassigned     netip.Addr    // on the same link; no host has it
 	resolveTimeout time.Duration // after which address resolution fails
 	noRoute        netip.Addr    // to which there is no route

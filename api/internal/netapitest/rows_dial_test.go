@@ -154,7 +154,7 @@ var dialRows = []row{
 			gone, cancel := context.WithCancel(ctx)
 			during(func() {
 				_, err := r.near.dial(gone, dialOptions{}, "tcp", silent.String())
-				r.err("Dial that is cancelled", err)
+				r.err("Dial that is canceled", err)
 			}, cancel)
 			shortWriter, cancel := context.WithTimeout(ctx, shortWait)
 			defer cancel()
@@ -164,7 +164,7 @@ var dialRows = []row{
 			r.dialled("Dial with a timeout", err)
 		},
 		want: `
-			Dial that is cancelled: dial tcp silent: context.Canceled
+			Dial that is canceled: dial tcp silent: context.Canceled
 			Dial until a deadline: dial tcp silent: a deadline's error (timeout)
 			Dial with a timeout: dial tcp silent: a deadline's error (timeout)`,
 	},

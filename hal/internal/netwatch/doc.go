@@ -2,7 +2,7 @@
 // drivers that share an interface with the kernel. Only the interface's IPv6 MTU needs a capability,
 // CAP_NET_RAW, which those drivers need anyway.
 //
-// A [NetworkWatch] keeps a current copy of the addresses and permanent neighbours of one interface.
+// A [NetworkWatch] keeps a current copy of the addresses and permanent neighbors of one interface.
 // It copies no routes, but asks the kernel about each client:
 //
 //	watch, err := netwatch.WatchNetwork(index, false)

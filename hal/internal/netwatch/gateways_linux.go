@@ -8,7 +8,7 @@ import (
 )
 
 // The kernel avoids a dead IPv6 router, and a dead ECMP hop under fib_multipath_use_neigh. But it
-// probes only the neighbours to which it sends packets itself, and it does not see the host's
+// probes only the neighbors to which it sends packets itself, and it does not see the host's
 // packets. So if the host uses a gateway whose entry is missing, stale or failed, the kernel is
 // made to send the gateway a packet of the protocol "no next header".
 
@@ -71,7 +71,7 @@ func (r *routes) hasFailed(gateway netip.Addr) bool {
 	if ok && now-known.checked < gatewayCheckInterval {
 		return known.failed
 	}
-	state := r.neighbourState(gateway)
+	state := r.neighborState(gateway)
 	if state == unix.NUD_NONE || state == unix.NUD_STALE || state == unix.NUD_FAILED {
 		g.provoke(gateway, r.index)
 	}
@@ -89,8 +89,8 @@ func isFailure(state uint16, hadFailed bool) bool {
 	return state == unix.NUD_FAILED || hadFailed && state == unix.NUD_INCOMPLETE
 }
 
-// neighbourState returns the state of a neighbour's entry, such as NUD_STALE, or else NUD_NONE.
-func (r *routes) neighbourState(addr netip.Addr) uint16 {
+// neighborState returns the state of a neighbor's entry, such as NUD_STALE, or else NUD_NONE.
+func (r *routes) neighborState(addr netip.Addr) uint16 {
 	header := [unix.SizeofNdMsg]byte{0: familyOf(addr)}
 	native.PutUint32(header[4:], uint32(r.index))
 	m := r.conn.begin(unix.RTM_GETNEIGH, header[:])
@@ -98,12 +98,12 @@ func (r *routes) neighbourState(addr netip.Addr) uint16 {
 	if err != nil {
 		return unix.NUD_NONE
 	}
-	n, _ := parseNeighbour(response)
+	n, _ := parseNeighbor(response)
 	return n.state
 }
 
-// neighbourChanged makes the answers stale if one of their gateways has died or returned.
-func (r *routes) neighbourChanged(n kernelNeighbour) {
+// neighborChanged makes the answers stale if one of their gateways has died or returned.
+func (r *routes) neighborChanged(n kernelNeighbor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	known, ok := r.gateways.states[n.Addr]

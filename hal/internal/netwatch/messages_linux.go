@@ -9,7 +9,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
 )
 
-// This file parses the messages of rtnetlink(7) about addresses, neighbours and routes. A function
+// This file parses the messages of rtnetlink(7) about addresses, neighbors and routes. A function
 // returns false for an entry that never matters to a host.
 
 // A kernelAddr is a usable address of an interface.
@@ -49,17 +49,17 @@ func parseAddr(m []byte) (kernelAddr, bool) {
 
 func isUnicast(a netip.Addr) bool { return a.IsGlobalUnicast() || a.IsLinkLocalUnicast() }
 
-// A kernelNeighbour is an entry of the neighbour table.
-type kernelNeighbour struct {
-	sharedaddr.Neighbour
+// A kernelNeighbor is an entry of the neighbor table.
+type kernelNeighbor struct {
+	sharedaddr.Neighbor
 	index     int
 	state     uint16 // such as NUD_STALE
 	permanent bool   // the entry is permanent, and has a unicast MAC address
 }
 
-// parseNeighbour parses a struct ndmsg with its attributes.
-func parseNeighbour(m []byte) (kernelNeighbour, bool) {
-	n := kernelNeighbour{index: int(uint32Of(m[4:])), state: native.Uint16(m[8:])}
+// parseNeighbor parses a struct ndmsg with its attributes.
+func parseNeighbor(m []byte) (kernelNeighbor, bool) {
+	n := kernelNeighbor{index: int(uint32Of(m[4:])), state: native.Uint16(m[8:])}
 	for kind, value := range attributes(m[unix.SizeofNdMsg:]) {
 		switch {
 		case kind == unix.NDA_DST:

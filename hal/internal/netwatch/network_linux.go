@@ -20,16 +20,16 @@ func readNetwork(c *conn, index int, mtu6 ipv6MTU) (*sharedaddr.Network, error) 
 	if err != nil {
 		return nil, fmt.Errorf("routes: %w", err)
 	}
-	neighbours, err := dump(c, unix.RTM_GETNEIGH, make([]byte, unix.SizeofNdMsg), func(m []byte) (sharedaddr.Neighbour, bool) {
-		n, ok := parseNeighbour(m)
-		return n.Neighbour, ok && n.permanent && n.index == index
+	neighbors, err := dump(c, unix.RTM_GETNEIGH, make([]byte, unix.SizeofNdMsg), func(m []byte) (sharedaddr.Neighbor, bool) {
+		n, ok := parseNeighbor(m)
+		return n.Neighbor, ok && n.permanent && n.index == index
 	})
 	if err != nil {
-		return nil, fmt.Errorf("neighbours: %w", err)
+		return nil, fmt.Errorf("neighbors: %w", err)
 	}
-	slices.SortFunc(neighbours, func(a, b sharedaddr.Neighbour) int { return a.Addr.Compare(b.Addr) })
+	slices.SortFunc(neighbors, func(a, b sharedaddr.Neighbor) int { return a.Addr.Compare(b.Addr) })
 
-	b := networkBuilder{index: index, network: &sharedaddr.Network{Neighbours: neighbours}}
+	b := networkBuilder{index: index, network: &sharedaddr.Network{Neighbors: neighbors}}
 	if slices.ContainsFunc(addrs, func(a kernelAddr) bool { return a.index == index && a.prefix.Addr().Is6() }) {
 		// A link that is down may keep its addresses but not its routes, and then has no clients.
 		if _, err := mtu6.read(); err != nil && c.isRunning(index) {

@@ -56,7 +56,7 @@ func (m machine) watch(checksSources bool) (w *NetworkWatch) {
 	return w
 }
 
-func TestNetworkAddrsAndNeighbours(t *testing.T) {
+func TestNetworkAddrsAndNeighbors(t *testing.T) {
 	m := newMachine(t)
 	m.ns.Run("sysctl", "-qw", "net.ipv6.conf.eth0.accept_dad=1", "net.ipv6.conf.eth0.dad_transmits=1000")
 	m.ip(`addr flush dev eth0
@@ -72,7 +72,7 @@ func TestNetworkAddrsAndNeighbours(t *testing.T) {
 		neigh add 10.0.0.3 lladdr 02:00:00:00:00:03 dev eth0 nud stale
 		neigh add 10.1.0.1 lladdr 02:00:00:00:00:04 dev eth1 nud permanent`)
 	n := m.watch(false).current.Load()
-	got := fmt.Sprint(n.Addrs, n.Deprecated, n.Neighbours, len(n.Problems))
+	got := fmt.Sprint(n.Addrs, n.Deprecated, n.Neighbors, len(n.Problems))
 	const want = "[10.0.0.2/24 10.0.5.2/32 fd00::2/64 192.0.2.1/32] [fd00::2 192.0.2.1] [{10.0.0.1 02:00:00:00:00:01}] 1"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
@@ -101,8 +101,8 @@ func TestNetworkWatch(t *testing.T) {
 		return slices.Contains(n.Addrs, netip.MustParsePrefix("10.0.0.2/24"))
 	})
 	step("route add local 192.0.2.1 dev eth0", func(n *sharedaddr.Network) bool { return len(n.Deprecated) == 1 })
-	step("neigh add 10.0.0.1 lladdr 02:00:00:00:00:01 dev eth0", func(n *sharedaddr.Network) bool { return len(n.Neighbours) == 1 })
-	step("neigh change 10.0.0.1 lladdr 02:00:00:00:00:01 dev eth0 nud stale", func(n *sharedaddr.Network) bool { return len(n.Neighbours) == 0 })
+	step("neigh add 10.0.0.1 lladdr 02:00:00:00:00:01 dev eth0", func(n *sharedaddr.Network) bool { return len(n.Neighbors) == 1 })
+	step("neigh change 10.0.0.1 lladdr 02:00:00:00:00:01 dev eth0 nud stale", func(n *sharedaddr.Network) bool { return len(n.Neighbors) == 0 })
 
 	shrinkBuffer(t, w.notifications)
 	const many = 5000

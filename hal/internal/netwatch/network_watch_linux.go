@@ -16,7 +16,7 @@ import (
 // A NetworkWatch follows the kernel's configuration for one interface. Its methods are safe for
 // concurrent use.
 //
-// A notification only makes the watch read the addresses and neighbours again, or marks the answers
+// A notification only makes the watch read the addresses and neighbors again, or marks the answers
 // of Routes as stale. Notifications can be lost, and the kernel sends none for the IPv4 routes that
 // it removes with an address or a link.
 type NetworkWatch struct {
@@ -132,7 +132,7 @@ func (w *NetworkWatch) notified(m syscall.NetlinkMessage) {
 	switch m.Header.Type {
 	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH, unix.RTM_GETNEIGH:
 		if len(m.Data) >= unix.SizeofNdMsg {
-			w.neighbourChanged(m.Data)
+			w.neighborChanged(m.Data)
 		}
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK, unix.RTM_NEWADDR, unix.RTM_DELADDR:
 		w.anythingChanged()
@@ -159,16 +159,16 @@ func (w *NetworkWatch) requestRead() {
 	}
 }
 
-// neighbourChanged handles the notification about a neighbour's entry. Dynamic entries change all
+// neighborChanged handles the notification about a neighbor's entry. Dynamic entries change all
 // the time, and are no part of the Network.
-func (w *NetworkWatch) neighbourChanged(message []byte) {
-	n, ok := parseNeighbour(message)
+func (w *NetworkWatch) neighborChanged(message []byte) {
+	n, ok := parseNeighbor(message)
 	if !ok || n.index != w.index {
 		return
 	}
-	w.routes.neighbourChanged(n)
-	isSame := func(known sharedaddr.Neighbour) bool { return known.Addr == n.Addr }
-	if n.permanent || slices.ContainsFunc(w.current.Load().Neighbours, isSame) {
+	w.routes.neighborChanged(n)
+	isSame := func(known sharedaddr.Neighbor) bool { return known.Addr == n.Addr }
+	if n.permanent || slices.ContainsFunc(w.current.Load().Neighbors, isSame) {
 		w.requestRead()
 	}
 }
@@ -215,7 +215,7 @@ func (w *NetworkWatch) refresh() {
 func withFailure(last *sharedaddr.Network, err error) *sharedaddr.Network {
 	return &sharedaddr.Network{
 		Addrs:      last.Addrs,
-		Neighbours: last.Neighbours,
+		Neighbors:  last.Neighbors,
 		Deprecated: last.Deprecated,
 		Problems:   []string{"reading the kernel's " + err.Error()},
 	}
@@ -225,7 +225,7 @@ func withFailure(last *sharedaddr.Network, err error) *sharedaddr.Network {
 func (w *NetworkWatch) publish(n *sharedaddr.Network) {
 	old := w.current.Load()
 	isSame := slices.Equal(n.Addrs, old.Addrs) &&
-		slices.Equal(n.Neighbours, old.Neighbours) && slices.Equal(n.Deprecated, old.Deprecated) &&
+		slices.Equal(n.Neighbors, old.Neighbors) && slices.Equal(n.Deprecated, old.Deprecated) &&
 		slices.Equal(n.Problems, old.Problems)
 	if isSame {
 		return

@@ -129,7 +129,7 @@ func TestEndWithoutLink(t *testing.T) {
 	const script = `drainTime=0 stallTime=200ms ./sandbox-under-test --allow a.test:9 python3 -c '
 import os, socket
 s = socket.create_connection(("a.test", 9))
-os.system("ip neighbour replace 10.0.2.2 lladdr 02:00:00:00:00:99 dev eth0")
+os.system("ip neighbor replace 10.0.2.2 lladdr 02:00:00:00:00:99 dev eth0")
 s.send(bytes(%d))'`
 	m.check(t, []scriptCase{
 		{"with data", fmt.Sprintf(script, 7), "at least 7 bytes", ExitFailed},

@@ -89,8 +89,8 @@ func (s setup) prepare() error {
 	return unix.Prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0) // or the command inherits them
 }
 
-// addGatewayNeighbors adds permanent neighbour entries for the gateway. Otherwise --faults would
-// delay ARP and neighbour discovery too, and the command's last datagrams could wait behind them
+// addGatewayNeighbors adds permanent neighbor entries for the gateway. Otherwise --faults would
+// delay ARP and neighbor discovery too, and the command's last datagrams could wait behind them
 // in the kernel, where the sandbox cannot see them.
 func addGatewayNeighbors(macText string) error {
 	mac, err := net.ParseMAC(macText)

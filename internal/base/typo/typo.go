@@ -16,7 +16,7 @@ func Hint(word string, known []string) string {
 }
 
 // Nearest returns the known word that takes the fewest edits to make of word: a letter added, left
-// out or replaced, or two neighbours exchanged. At most a third of the letters may be edited, or
+// out or replaced, or two neighbors exchanged. At most a third of the letters may be edited, or
 // one of a shorter word. If no known word is that close, it returns the only one that word begins,
 // or else "". The case of letters does not matter.
 func Nearest(word string, known []string) string {

@@ -18,7 +18,7 @@ type Device struct {
 	Seed uint64
 
 	// AvoidsTies keeps the host's background work from racing with what a test does at the same
-	// instant. Such a host doesn't announce its address, so its neighbours need static entries. Only
+	// instant. Such a host doesn't announce its address, so its neighbors need static entries. Only
 	// package ringtailtest sets it, because it would change the runs of existing tests.
 	AvoidsTies bool
 }

@@ -84,7 +84,7 @@ var Table = []Group{
 			"limit the buffers of the TCP connections with one address or IPv6 /64 to this many `bytes` " +
 				"(default: 256M, or half of the default --max-memory if that is less; 256M if you set --max-memory)"},
 		{"max-time-wait", "Limits.TimeWait", Fixed, "keep at most `N` closed TCP connections in TIME-WAIT and FIN-WAIT-2 (default: 32768)"},
-		{"max-neighbors", "Limits.Neighbors", Fixed, "keep up to `N` reachable neighbours in the ARP and NDP cache of each core (default: 8192)"},
+		{"max-neighbors", "Limits.Neighbors", Fixed, "keep up to `N` reachable neighbors in the ARP and NDP cache of each core (default: 8192)"},
 	}},
 	{"Diagnosis", []Setting{
 		{"name", "Name", First, "the host's `name` in logs and statistics"},

@@ -9,8 +9,8 @@ import (
 // A Network is the kernel's configuration at one moment, as far as it concerns one interface. It is
 // not changed after it has been passed to a follower.
 type Network struct {
-	Addrs      []netip.Prefix // of the interface, including its routes of type local
-	Neighbours []Neighbour    // the interface's permanent entries
+	Addrs     []netip.Prefix // of the interface, including its routes of type local
+	Neighbors []Neighbor     // the interface's permanent entries
 
 	// Deprecated lists those of Addrs that the kernel does not choose as the source of a packet.
 	Deprecated []netip.Addr
@@ -18,8 +18,8 @@ type Network struct {
 	Problems []string
 }
 
-// A Neighbour is a permanent entry of the kernel's neighbour table.
-type Neighbour struct {
+// A Neighbor is a permanent entry of the kernel's neighbor table.
+type Neighbor struct {
 	Addr netip.Addr
 	MAC  hal.MAC
 }

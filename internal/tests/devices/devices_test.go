@@ -92,7 +92,7 @@ func expectedViews(t *testing.T, s sequence, port uint16) (views []string) {
 // to them too. The link keeps its packets in order, so a few round trips behind them are enough.
 func (b testbed) newFlush(t *testing.T) func() {
 	var paths [][2]net.Conn
-	for _, prefix := range programAddrs { // this also resolves the neighbours of both families
+	for _, prefix := range programAddrs { // this also resolves the neighbors of both families
 		addr := netip.AddrPortFrom(prefix.Addr(), deadPort-1).String()
 		ln := must1(b.program.Net().Listen("tcp", addr))
 		far := must1(b.peer.Net().Dial("tcp", addr))

@@ -10,7 +10,7 @@ import (
 )
 
 // TestAddressesBesideTheKernel checks that a server and the kernel of its interface both receive
-// the packets that are for both: broadcast replies of DHCP, router advertisements and neighbour
+// the packets that are for both: broadcast replies of DHCP, router advertisements and neighbor
 // solicitations. Each gets addresses of its own.
 func TestAddressesBesideTheKernel(t *testing.T) {
 	t.Parallel()

@@ -28,7 +28,7 @@ func TestBesideTheKernel(t *testing.T) {
 			s.own.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, "10.77.0.1")
 			s.own.Run("ping", "-c", "1", "-W", testenv.PatienceSeconds, "fd77::1")
 		}
-		// Neighbours are resolved again while the server is busy.
+		// Neighbors are resolved again while the server is busy.
 		s.ns.Run("ip", "neigh", "flush", "dev", "veth1")
 		s.own.Run("ip", "neigh", "flush", "dev", "veth0")
 		load := s.ns.Command("curl", "-sS", "--limit-rate", "20M", "-o", "/dev/null", "http://10.77.0.2/bytes/100000000000")

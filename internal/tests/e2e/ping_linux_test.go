@@ -8,7 +8,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
 
-// TestPingUnreachable checks that ping reports each request to an absent neighbour, and those that the
+// TestPingUnreachable checks that ping reports each request to an absent neighbor, and those that the
 // kernel refuses as a router, on a device and on the kernel's sockets.
 func TestPingUnreachable(t *testing.T) {
 	t.Parallel()

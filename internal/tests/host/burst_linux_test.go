@@ -45,7 +45,7 @@ func burstOfClients(l *coresLab) {
 		defer c.Close()
 		got, err := io.ReadAll(c)
 		if len(got) == 0 && ctx.Err() != nil {
-			return // the client's dial was cancelled just as it succeeded
+			return // the client's dial was canceled just as it succeeded
 		}
 		if !bytes.HasPrefix(stream, got) || err == nil && len(got) != len(stream) {
 			l.Errorf("the server read %d bytes, %.8x, and then %v; the client wrote %d, %.8x", len(got), got, err, len(stream), stream)

@@ -13,7 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// A subnet has the address of a host, and the addresses of its neighbours.
+// A subnet has the address of a host, and the addresses of its neighbors.
 type subnet struct {
 	host      netip.Prefix
 	neighbors []netip.Prefix
@@ -36,7 +36,7 @@ func forEachSubnet(t *testing.T, f func(t *testing.T, s subnet)) {
 	}
 }
 
-// dialAll makes a host dial all its neighbours at once. ln listens on all their addresses.
+// dialAll makes a host dial all its neighbors at once. ln listens on all their addresses.
 func (s subnet) dialAll(t *testing.T, host *ringtail.Host, ln net.Listener) {
 	var all sync.WaitGroup
 	defer all.Wait()

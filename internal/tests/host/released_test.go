@@ -67,7 +67,7 @@ var finishedCalls = map[string]func(r releaseTest, m *callMemory){
 			r.Error("the dial succeeds")
 		}
 	},
-	"cancelled dial": func(r releaseTest, m *callMemory) {
+	"canceled dial": func(r releaseTest, m *callMemory) {
 		ctx, cancel := context.WithCancel(r.contextWith(m))
 		time.AfterFunc(time.Second, cancel)
 		if _, err := r.client.Net().DialContext(ctx, "tcp", "10.0.0.9:7"); !errors.Is(err, context.Canceled) {

@@ -38,7 +38,7 @@ func TestBondFailover(t *testing.T) {
 }
 
 // awaitAnnouncements waits until a port of the switch has received the two gratuitous ARP requests
-// and the two neighbour advertisements with which a host announces its addresses.
+// and the two neighbor advertisements with which a host announces its addresses.
 func (n *network) awaitAnnouncements(port *netlab.PacketSocket) {
 	n.t.Helper()
 	const atARPSender, atARPTarget, atICMPType, atNDPTarget = 28, 38, 54, 62

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// clientPatience is how long a client waits. A stale neighbour entry lasts longer, so no client
+	// clientPatience is how long a client waits. A stale neighbor entry lasts longer, so no client
 	// is rescued by the expiry of one.
 	clientPatience = 20 * time.Second
 

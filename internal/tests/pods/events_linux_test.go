@@ -135,7 +135,7 @@ func (r *rig) killAndRestart() {
 }
 
 // replaceRouter gives the router another MAC address. The router's own client connects first,
-// because only its neighbour solicitation has the gateway's address as the source.
+// because only its neighbor solicitation has the gateway's address as the source.
 func (r *rig) replaceRouter() {
 	r.ip(r.outside, "link set eth0 address 02:00:00:00:00:11\nneigh flush all")
 	r.check(client{from: "10.0.0.1", want: byHost})

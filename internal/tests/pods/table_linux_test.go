@@ -382,7 +382,7 @@ var setUps = []setUp{
 		clients: []client{direct, {from: "10.9.0.2", want: refused}},
 	},
 
-	// Routes and neighbours.
+	// Routes and neighbors.
 	{
 		name:    "route back by another interface",
 		prepare: (*rig).addSecondNIC,
@@ -419,7 +419,7 @@ var setUps = []setUp{
 		clients: []client{direct.wanting(byEither)},
 	},
 	{
-		name:    "neighbour with a new MAC address",
+		name:    "neighbor with a new MAC address",
 		clients: []client{direct, {from: "10.0.0.1", want: byHost}},
 		then:    (*rig).replaceRouter,
 	},
@@ -492,7 +492,7 @@ var setUps = []setUp{
 		clients: []client{direct, {from: "10.9.1.1", want: byKernel}, {from: "10.9.1.2", udp: true, want: byEither}},
 	},
 	{
-		name:    "bypass with a new MAC address of a neighbour",
+		name:    "bypass with a new MAC address of a neighbor",
 		devices: []device{afxdp},
 		clients: []client{direct, {from: "10.0.0.1", want: byHost}},
 		then:    (*rig).replaceRouter,

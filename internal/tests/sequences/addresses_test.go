@@ -16,8 +16,8 @@ type family struct {
 
 	host     netip.Addr // on the first link
 	router   netip.Addr // the host's gateway, and the usual sender
-	client   netip.Addr // a neighbour that sends nothing but the final requests
-	behind   netip.Addr // a neighbour on the second link
+	client   netip.Addr // a neighbor that sends nothing but the final requests
+	behind   netip.Addr // a neighbor on the second link
 	remote   netip.Addr // on neither link
 	group    netip.Addr // joined by the program
 	allNodes netip.Addr
@@ -72,7 +72,7 @@ func nth(a netip.Addr, n int) netip.Addr {
 	return a
 }
 
-// solicitedNode returns the group that receives the neighbour solicitations for a.
+// solicitedNode returns the group that receives the neighbor solicitations for a.
 func solicitedNode(a netip.Addr) netip.Addr {
 	b := a.As16()
 	return netip.AddrFrom16([16]byte{0xff, 2, 11: 1, 0xff, b[13], b[14], b[15]})

@@ -38,8 +38,8 @@ var floods = []flood{
 	{"segments behind a gap", "ringtail gvisor", floodSegments, 20_000, tcpMemory},
 	{"unread datagrams", "ringtail cores", floodDatagrams, 2000, 1 * MiB},
 	{"fragments", "ringtail tunnel", floodFragments, 14_000, 2 * 11 * MiB},
-	{"unresolved neighbours", "ringtail", floodUnresolved, 6000, 20 * 256 * 2 * KiB},
-	{"neighbours", "ringtail", floodNeighbors, 5000, 4096 * KiB},
+	{"unresolved neighbors", "ringtail", floodUnresolved, 6000, 20 * 256 * 2 * KiB},
+	{"neighbors", "ringtail", floodNeighbors, 5000, 4096 * KiB},
 	{"queries", "ringtail", floodQueries, 1000, 256 * KiB},
 	{"fragmented queries", "ringtail", floodFragmentedQueries, 1000, 256 * KiB},
 	{"advertisements", "dhcp", floodAdvertisements, 1000, 256 * KiB},
@@ -176,7 +176,7 @@ func floodFragments(w *world, f *family, i int) {
 	w.transmit(w.links[0], p.piece(0, 8*(1+i%175), true), nil, hal.Meta{})
 }
 
-// floodUnresolved pings from 20 silent neighbours, few enough that the host queues all replies.
+// floodUnresolved pings from 20 silent neighbors, few enough that the host queues all replies.
 func floodUnresolved(w *world, f *family, i int) {
 	w.isSilent = true
 	w.send(packet{src: nth(f.router, i%10), dst: w.addrs[f], ttl: 64, proto: f.icmp, body: icmp(f.echoRequest, 0, zeros(100))})

@@ -23,7 +23,7 @@ func targetOf(solicitation packet) netip.Addr {
 	return netip.AddrFrom16([16]byte(solicitation.body[8:]))
 }
 
-// neighborReply returns the correct response to a neighbour solicitation.
+// neighborReply returns the correct response to a neighbor solicitation.
 func neighborReply(q packet) packet {
 	const routerSolicitedOverride = 0xe0 << 24
 	body := icmp(neighborAdvert, 0, u32(routerSolicitedOverride), targetOf(q).AsSlice(), ndpOption(targetMAC, peerMAC[:]))

@@ -66,7 +66,7 @@ func (d *dice) tcpOptions(s segment) []byte {
 	return pad(b[:min(len(b), 40)], 0, 4)
 }
 
-// The options of neighbour discovery.
+// The options of neighbor discovery.
 const sourceMAC, targetMAC, prefixInfo, linkMTU, nonce, routeInfo, dnsServers, dnsSearch = 1, 2, 3, 5, 14, 24, 25, 31
 
 var prefixes6 = addrs("fd00::", "fd00::", "2001:db8:1::", "2001:db8:2::", "fe80::", "ff02::", "::", "::1", "::ffff:10.0.0.0")

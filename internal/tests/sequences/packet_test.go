@@ -21,7 +21,7 @@ const (
 	psh, cwr                     = 0x08, 0x80
 )
 
-// The ICMPv6 types of neighbour discovery (RFC 4861).
+// The ICMPv6 types of neighbor discovery (RFC 4861).
 const routerSolicit, routerAdvert, neighborSolicit, neighborAdvert, redirect = 133, 134, 135, 136, 137
 
 var be = binary.BigEndian
@@ -211,7 +211,7 @@ func arpMessage(op int, mac []byte, sender, target netip.Addr) []byte {
 	return join([]byte{0, 1, 8, 0, 6, 4}, u16(op), mac, sender.AsSlice(), zeros(6), target.AsSlice())
 }
 
-// ndpOption returns an option of neighbour discovery.
+// ndpOption returns an option of neighbor discovery.
 func ndpOption(kind byte, parts ...[]byte) []byte {
 	value := pad(join(parts...), 2, 8)
 	return join([]byte{kind, byte(len(value)/8 + 1)}, value)

@@ -25,7 +25,7 @@ type world struct {
 
 	isDynamic bool // the host gets its addresses by DHCP and SLAAC
 	isLeasing bool // a correct DHCP server responds
-	isSilent  bool // the neighbours do not respond
+	isSilent  bool // the neighbors do not respond
 
 	lastID    uint16              // the IP ID of the last odd packet
 	streams   map[*family]segment // the connections of a flood
@@ -85,7 +85,7 @@ func (w *world) configure() bool {
 }
 
 // eventually calls cond until it returns true, for half an hour of virtual time. The pauses are
-// short, because the neighbours do not respond meanwhile.
+// short, because the neighbors do not respond meanwhile.
 func (w *world) eventually(what string, cond func() bool) {
 	if w.mode.inRealTime {
 		testenv.WaitUntil(w.t, what, cond)
@@ -129,7 +129,7 @@ func (w *world) settle() {
 	w.t.Fatal("the host never stops sending")
 }
 
-// receive checks and records a frame of the host, and responds as its neighbours would.
+// receive checks and records a frame of the host, and responds as its neighbors would.
 func (w *world) receive(l *link, frame []byte) {
 	if be.Uint16(frame[12:]) == etherARP {
 		if !w.isSilent {
@@ -175,8 +175,8 @@ func (w *world) recent(d *dice, matches func(packet) bool) (found packet, ok boo
 	return found, ok
 }
 
-// checkService requires that a new neighbour gets responses to a ping, a datagram and a SYN. The
-// neighbour may have to try again, while full tables and bad leases expire.
+// checkService requires that a new neighbor gets responses to a ping, a datagram and a SYN. The
+// neighbor may have to try again, while full tables and bad leases expire.
 func (w *world) checkService() {
 	w.isSilent, w.isLeasing = false, true
 	for _, f := range families {

@@ -28,7 +28,7 @@ func cancelAccept(e *env) {
 	r := acc.wait()
 	e.fails("accept", r.Err, errCause)
 	if r.NewSock != nil {
-		e.Error("a cancelled accept has a socket")
+		e.Error("a canceled accept has a socket")
 	}
 	acc = ln.start(api.Request{Kind: api.KindAccept})
 	client := e.socket(e.client, api.TCP)
@@ -46,7 +46,7 @@ func cancelQueued(e *env) {
 	server.t.Cancel(second.ticket, errCause)
 	e.fails("the second read", second.wait().Err, errCause)
 	if !first.pending() {
-		e.Error("the first read was cancelled too")
+		e.Error("the first read was canceled too")
 	}
 	client.write([]byte("x"))
 	if r := first.wait(); r.N != 1 || r.Err != nil || a[0] != 'x' {

@@ -67,7 +67,7 @@ func TestEarlyDemux(t *testing.T) {
 		frame []byte
 		early bool
 	}{
-		"from a neighbour":           {datagram("10.1.0.9", "10.1.0.1", 7, nil), true},
+		"from a neighbor":            {datagram("10.1.0.9", "10.1.0.1", 7, nil), true},
 		"from a remote host":         {datagram("192.0.2.1", "10.1.0.1", 7, nil), true},
 		"to the other interface":     {datagram("10.1.0.9", "10.2.0.1", 7, nil), false},
 		"to another host":            {datagram("10.1.0.9", "10.1.0.2", 7, nil), false},

@@ -15,7 +15,7 @@ import (
 )
 
 // newRoutedHost returns a host at 10.0.0.1/24, 100.0.0.1 and fd00::1, and its cache. The routers end
-// in 2, and 10.0.0.3 is another neighbour. Each MAC address ends like its IP address.
+// in 2, and 10.0.0.3 is another neighbor. Each MAC address ends like its IP address.
 func newRoutedHost(t *testing.T) (wrappedStack, *RouteCache) {
 	o := newWrappedStack(t, "fd00::1", "fd00::2")
 	o.addAddress(t, 1, "10.0.0.1/24")
@@ -70,7 +70,7 @@ func TestDatagramTakesItsOwnNextHop(t *testing.T) {
 	}
 }
 
-// No datagram goes to a neighbour's old MAC address, and the flows learn that they must look again.
+// No datagram goes to a neighbor's old MAC address, and the flows learn that they must look again.
 func TestDatagramFollowsANewMACAddress(t *testing.T) {
 	const newMAC = "\x02moved"
 	o, c := newRoutedHost(t)
@@ -95,7 +95,7 @@ func TestNextHopKeepsItsAddressOnlyWhileInUse(t *testing.T) {
 		"Forget": (*RouteCache).Forget,
 	} {
 		for kind, peer := range map[string]string{
-			"a neighbour": "10.0.0.3", "an unresolved neighbour": "10.0.0.4", "a routed peer": "11.0.0.1", "a group": "224.0.0.251",
+			"a neighbor": "10.0.0.3", "an unresolved neighbor": "10.0.0.4", "a routed peer": "11.0.0.1", "a group": "224.0.0.251",
 		} {
 			o, c := newRoutedHost(t)
 			c.NeedsResolution = func(*stack.Route) bool { return peer == "10.0.0.4" }
@@ -152,7 +152,7 @@ func TestIsResolvedTellsCollidingAddressesApart(t *testing.T) {
 		other = other.Next()
 	}
 	if !c.IsResolved(neighbor) {
-		t.Error("the neighbour is not resolved")
+		t.Error("the neighbor is not resolved")
 	}
 	if c.IsResolved(other) {
 		t.Errorf("%v counts as resolved", other)

@@ -15,7 +15,7 @@ type class struct {
 	bucket int
 }
 
-// linkBuckets is how many buckets of shareReplies are reserved for ARP and neighbour discovery. A
+// linkBuckets is how many buckets of shareReplies are reserved for ARP and neighbor discovery. A
 // flood from forged addresses fills all other buckets, and a router that gets no ARP reply stops
 // delivering the packets of every connection.
 const linkBuckets = 8
@@ -77,7 +77,7 @@ func perturb(hash int, now int64) int {
 	return int(x >> 48)
 }
 
-// isLinkReply reports whether a packet is an ARP reply or a neighbour advertisement.
+// isLinkReply reports whether a packet is an ARP reply or a neighbor advertisement.
 func isLinkReply(h *offload.Headers, frame []byte) bool {
 	if h.EtherType == uint16(header.ARPProtocolNumber) {
 		arp := header.ARP(frame[h.L3:])

@@ -148,7 +148,7 @@ func TestOnlyProvokedPacketsWaitInAShare(t *testing.T) {
 		{"ARP request", arpFrame(header.ARPRequest), backlog},
 		{"ping", icmpFrame(4, uint8(header.ICMPv4Echo)), backlog},
 		{"IPv6 ping", icmpFrame(6, uint8(header.ICMPv6EchoRequest)), backlog},
-		{"neighbour solicitation", icmpFrame(6, uint8(header.ICMPv6NeighborSolicit)), backlog},
+		{"neighbor solicitation", icmpFrame(6, uint8(header.ICMPv6NeighborSolicit)), backlog},
 		{"fragment of TCP", fragment{to: netip.IPv4Unspecified(), from: netip.IPv4Unspecified(), proto: iphdr.TCP}.frame(nil), backlog},
 		{"truncated packet", synAck(1)[:ipv4HeadersLen], backlog},
 		{"truncated ARP reply", arpFrame(header.ARPReply)[:hal.EthernetHeaderLen+4], backlog},
@@ -163,7 +163,7 @@ func TestOnlyProvokedPacketsWaitInAShare(t *testing.T) {
 		{"ICMP error", icmpFrame(4, uint8(header.ICMPv4DstUnreachable)), shareReplies},
 		{"IPv6 echo reply", icmpFrame(6, uint8(header.ICMPv6EchoReply)), shareReplies},
 		{"ICMPv6 error", icmpFrame(6, uint8(header.ICMPv6DstUnreachable)), shareReplies},
-		{"neighbour advertisement", icmpFrame(6, uint8(header.ICMPv6NeighborAdvert)), shareReplies},
+		{"neighbor advertisement", icmpFrame(6, uint8(header.ICMPv6NeighborAdvert)), shareReplies},
 	} {
 		f := newFullBridge(t)
 		f.WriteFrame(c.frame)

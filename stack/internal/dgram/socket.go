@@ -224,7 +224,7 @@ func (s *Socket) Option(o api.Option) (api.Option, error) {
 }
 
 // maxEchoErrors is how many errors can wait for a read. gVisor lets as many requests wait for one
-// neighbour.
+// neighbor.
 const maxEchoErrors = 256
 
 // setEchoErrors sets api.EchoErrors on an ICMP socket.

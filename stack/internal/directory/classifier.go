@@ -31,7 +31,7 @@ type Classifier struct {
 	Stack     *stack.Stack
 	Flows     Flows
 
-	// HasMAC reports whether the core has resolved a neighbour to a MAC address.
+	// HasMAC reports whether the core has resolved a neighbor to a MAC address.
 	HasMAC func(netip.Addr, hal.MAC) bool
 	// HasRoom reports whether a UDP socket of the core may have room for a broadcast to a port.
 	HasRoom func(port uint16) bool

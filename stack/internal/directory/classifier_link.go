@@ -12,7 +12,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// This file classifies the protocols of the link: ARP, neighbour discovery, IGMP, MLD and DHCP.
+// This file classifies the protocols of the link: ARP, neighbor discovery, IGMP, MLD and DHCP.
 
 // arp is the part of Packet for ARP. RFC 5227 describes announcements and probes.
 func (c *Classifier) arp(p header.ARP) overload.Kind {
@@ -34,7 +34,7 @@ func (c *Classifier) arp(p header.ARP) overload.Kind {
 	return overload.Ignored
 }
 
-// isLinkControl reports whether a packet belongs to IGMP, MLD or neighbour discovery. These
+// isLinkControl reports whether a packet belongs to IGMP, MLD or neighbor discovery. These
 // protocols use multicast groups that no socket has joined.
 func isLinkControl(h *offload.Headers) bool {
 	if h.Version == 4 {

@@ -2,7 +2,7 @@ package directory
 
 import "net/netip"
 
-// neighborBuckets is enough for 8,192 neighbours. With more, some strangers count as neighbours.
+// neighborBuckets is enough for 8,192 neighbors. With more, some strangers count as neighbors.
 const neighborBuckets = 4096
 
 // SetGateways records the host's routers and DHCP servers. The Directory keeps the slice.

@@ -50,7 +50,7 @@ var unreachable6 = [...]icmpMeaning{
 }
 
 // meaningOf returns the meaning of the ICMP error in pkt. If pkt has no ICMP header, gVisor has
-// generated the error because a neighbour could not be resolved.
+// generated the error because a neighbor could not be resolved.
 func meaningOf(pkt *stack.PacketBuffer) icmpMeaning {
 	h := pkt.TransportHeader().Slice()
 	if len(h) < header.ICMPv4MinimumSize {

@@ -67,7 +67,7 @@ func (i *ipInterface) reroute(old *stack.Route, pkt *stack.PacketBuffer) tcpip.E
 		out = e.nic
 	}
 	if out.IsLoopback() || (out == i && r.NextHop() == old.NextHop()) {
-		return i.write(old, pkt, 0) // the old route may still have the MAC address of a neighbour that is not resolved
+		return i.write(old, pkt, 0) // the old route may still have the MAC address of a neighbor that is not resolved
 	}
 	return out.write(r, pkt, 0)
 }

@@ -63,7 +63,7 @@ type Task struct {
 	Do     func()
 	Op     *api.Op
 	Cancel api.Ticket
-	Cause  error // the error of the cancelled op
+	Cause  error // the error of the canceled op
 }
 
 // MaxTasks is how many tasks one turn executes.

@@ -79,14 +79,14 @@ func isReply(p header.ARP, kind tcpip.PacketType) bool {
 	return p.Op() == header.ARPReply && kind == tcpip.PacketHost && !isAnnouncement
 }
 
-// update changes the neighbour entry of a packet's sender, if there is one. A static entry stays,
+// update changes the neighbor entry of a packet's sender, if there is one. A static entry stays,
 // unless the host manages it (neighbors_managed.go).
 func (e *arpEndpoint) update(p header.ARP) {
 	mac := hal.MAC(p.HardwareAddressSender())
 	if mac.IsMulticast() || mac == (hal.MAC{}) {
 		return
 	}
-	// An unsolicited neighbour advertisement with the override flag does the same for IPv6.
+	// An unsolicited neighbor advertisement with the override flag does the same for IPv6.
 	e.nic.HandleNeighborConfirmation(header.IPv4ProtocolNumber, tcpip.AddrFrom4Slice(p.ProtocolAddressSender()),
 		tcpip.LinkAddress(mac[:]), stack.ReachabilityConfirmationFlags{Override: true})
 }

@@ -52,7 +52,7 @@ func TestKernelMoves(t *testing.T) {
 	ns.Run("ip", "link", "set", "br0", "address", "02:00:00:00:00:22")
 	// The kernel gets permanent entries and sends no requests, from which the host could learn the address, too.
 	for _, a := range []string{"10.77.0.2", "fd77::2"} {
-		ns.Run("ip", "neighbour", "replace", a, "lladdr", dev.Info().MAC.String(), "dev", "br0", "nud", "permanent")
+		ns.Run("ip", "neighbor", "replace", a, "lladdr", dev.Info().MAC.String(), "dev", "br0", "nud", "permanent")
 	}
 	testenv.WaitUntil(t, "the host knows the new address", func() bool {
 		n := 0

@@ -13,7 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
-// TestAnnouncedMoveIsFollowed: a neighbour gets another link address and announces it. The
+// TestAnnouncedMoveIsFollowed: a neighbor gets another link address and announces it. The
 // next datagram goes to the new address, from connected and unconnected sockets, and
 // whether the old entry was reachable or stale.
 func TestAnnouncedMoveIsFollowed(t *testing.T) {
@@ -27,13 +27,13 @@ func TestAnnouncedMoveIsFollowed(t *testing.T) {
 		"ARP request for another": func(m *stacktest.Movable) []byte { // RFC 826, packet reception
 			return stacktest.Ether(hal.Broadcast, m.MAC, 0x0806, stacktest.ARP(1, m.MAC, stacktest.Movable4, hal.MAC{}, netip.MustParseAddr("10.0.0.77")))
 		},
-		"neighbour advertisement": func(m *stacktest.Movable) []byte { // RFC 4861, section 7.2.6
+		"neighbor advertisement": func(m *stacktest.Movable) []byte { // RFC 4861, section 7.2.6
 			return m.Advertisement(hal.MAC{0x33, 0x33, 0, 0, 0, 1}, stacktest.AllNodes, 0x20)
 		},
 	}
 	for name, announce := range announcements {
 		to := netip.AddrPortFrom(stacktest.Movable4, 7)
-		if name == "neighbour advertisement" {
+		if name == "neighbor advertisement" {
 			to = netip.AddrPortFrom(stacktest.Movable6, 7)
 		}
 		for _, quiet := range []time.Duration{0, time.Minute} { // the entry is reachable, and stale
@@ -68,7 +68,7 @@ func TestAnnouncedMoveIsFollowed(t *testing.T) {
 	}
 }
 
-// TestFirstAnswerCounts: a router with proxy ARP replies after the neighbour itself. The host
+// TestFirstAnswerCounts: a router with proxy ARP replies after the neighbor itself. The host
 // uses the first reply.
 func TestFirstAnswerCounts(t *testing.T) {
 	w := newWorld(t, 1)

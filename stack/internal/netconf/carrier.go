@@ -77,7 +77,7 @@ func (i *iface) isRechecking(a netip.Addr) bool {
 	return i.m.readiness.isPending(requirement{nic: i.id, kind: needRecheck, addr: a.Unmap()})
 }
 
-// noticeHolder checks whether the source of a neighbour advertisement is an address that the host
+// noticeHolder checks whether the source of a neighbor advertisement is an address that the host
 // is checking again. gVisor drops packets from the host's own addresses, so it would miss the reply
 // to the second check.
 func (i *iface) noticeHolder(source netip.Addr, mac hal.MAC) {

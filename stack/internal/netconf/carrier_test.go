@@ -53,7 +53,7 @@ func (q lateTx) Tx(fs []hal.Frame) (int, error) {
 	return q.TxQueue.Tx(fs)
 }
 
-// The neighbour has the addresses 10.0.0.1 and fd00::1. All times are virtual.
+// The neighbor has the addresses 10.0.0.1 and fd00::1. All times are virtual.
 func TestReadyWaitsForCarrier(t *testing.T) {
 	const second, never = time.Second, time.Hour
 	for name, c := range map[string]struct {
@@ -79,7 +79,7 @@ func TestReadyWaitsForCarrier(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				host(t, stack.Config{}, "neighbour", a, "10.0.0.1/24", "fd00::1/64")
+				host(t, stack.Config{}, "neighbor", a, "10.0.0.1/24", "fd00::1/64")
 				time.Sleep(time.Minute)
 				rx, _, _ := b.Queue(0)
 				announcements := make([]hal.Frame, 256)

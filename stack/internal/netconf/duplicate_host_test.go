@@ -90,7 +90,7 @@ func TestDuplicatesOnAWireInMemory(t *testing.T) {
 }
 
 // TestMovedHostIsFound: a host starts with the address of a closed one, and another link
-// address. A peer that has the old link address in its neighbour table gets the new one.
+// address. A peer that has the old link address in its neighbor table gets the new one.
 func TestMovedHostIsFound(t *testing.T) {
 	for _, at := range []string{"10.0.0.1/24", "fd00::1/64"} {
 		for name, cfg := range map[string]stack.Config{"checked": {}, "not checked": {NoAddressCheck: true}} {

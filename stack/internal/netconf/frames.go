@@ -75,8 +75,8 @@ func (i *iface) sendNDP(kind header.ICMPv6Type, only hal.MAC, source netip.Addr,
 	i.send(only, header.IPv6ProtocolNumber, ip)
 }
 
-// sendAnnouncement tells the neighbours that this host owns an address, so that they update their
-// caches. It sends a gratuitous ARP request (RFC 5227, section 2.3), or an unsolicited neighbour
+// sendAnnouncement tells the neighbors that this host owns an address, so that they update their
+// caches. It sends a gratuitous ARP request (RFC 5227, section 2.3), or an unsolicited neighbor
 // advertisement with the override flag (RFC 4861, section 7.2.6).
 func (i *iface) sendAnnouncement(a netip.Addr) {
 	if a.Is4() {

@@ -12,7 +12,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// ndp receives the events of gVisor's neighbour discovery: the results of duplicate
+// ndp receives the events of gVisor's neighbor discovery: the results of duplicate
 // address detection, and the link-local addresses that it generates.
 //
 // gVisor calls the methods of ndp within a turn, while it holds its own locks. The methods

@@ -29,14 +29,14 @@ func TestNeighbors(t *testing.T) {
 	want := map[string]string{"10.0.0.2": db.Info().MAC.String() + " reachable", "10.0.0.9": "02:09:09:09:09:09 static"}
 	for _, n := range a.Stats().Interfaces[0].Neighbors {
 		if got := n.MAC + " " + n.State; want[n.Addr.String()] != got {
-			t.Errorf("neighbour %v: %s, want %s", n.Addr, got, want[n.Addr.String()])
+			t.Errorf("neighbor %v: %s, want %s", n.Addr, got, want[n.Addr.String()])
 		}
 		delete(want, n.Addr.String())
 	}
 	if len(want) > 0 {
 		t.Errorf("missing: %v", want)
 	}
-	// A packet to a static neighbour is sent without address resolution.
+	// A packet to a static neighbor is sent without address resolution.
 	s := socketOf(t, a, api.UDP4)
 	ok(t, a, api.Request{Kind: api.KindWrite, Sock: s, Addr: netip.MustParseAddrPort("10.0.0.9:1"), Bufs: [][]byte{[]byte("x")}})
 	if n := a.Stats().Unresolved; n != 0 {

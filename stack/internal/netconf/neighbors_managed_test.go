@@ -12,7 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
-// manyNeighbors are neighbours on the cable of a world. They request the host's link
+// manyNeighbors are neighbors on the cable of a world. They request the host's link
 // address, and reply to requests for their own.
 type manyNeighbors struct {
 	w         *world
@@ -78,7 +78,7 @@ func (c *manyNeighbors) countRequest(a netip.Addr, to hal.MAC) {
 	}
 }
 
-// request sends a neighbour's request for the host's link address.
+// request sends a neighbor's request for the host's link address.
 func (c *manyNeighbors) request(a netip.Addr) {
 	mac := c.macs[a]
 	if !c.v6 {
@@ -105,10 +105,10 @@ func TestNeighborsAreLimited(t *testing.T) {
 	}
 }
 
-// TestManyNeighbors: the host has 1,200 neighbours in its table. It sends to all of them at
+// TestManyNeighbors: the host has 1,200 neighbors in its table. It sends to all of them at
 // once, without a request for a link address.
 func TestManyNeighbors(t *testing.T) {
-	testenv.FullOnly(t, "a thousand neighbours")
+	testenv.FullOnly(t, "a thousand neighbors")
 	t.Parallel()
 	for _, v6 := range []bool{false, true} {
 		t.Run(map[bool]string{false: "IPv4", true: "IPv6"}[v6], func(t *testing.T) {
@@ -153,7 +153,7 @@ func TestManyNeighbors(t *testing.T) {
 			c.silent = true
 			w.pass(5 * time.Minute)
 			if n := len(h.Stats().Interfaces[0].Neighbors); n > 512 {
-				t.Errorf("%d neighbours are known that are gone", n)
+				t.Errorf("%d neighbors are known that are gone", n)
 			}
 		})
 	}

@@ -11,8 +11,8 @@ const (
 	repeatGap   = 100 * time.Microsecond
 )
 
-// A pacer spaces the repeats of ARP requests and neighbour solicitations. If a queue has dropped the
-// tail of a burst of requests, it would drop the same tail of each repeat, and those neighbours would
+// A pacer spaces the repeats of ARP requests and neighbor solicitations. If a queue has dropped the
+// tail of a burst of requests, it would drop the same tail of each repeat, and those neighbors would
 // count as dead. So only repeatBurst repeats are sent together, and the others follow at intervals of
 // repeatGap.
 //

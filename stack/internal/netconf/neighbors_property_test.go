@@ -13,7 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// Within the bounds, each live neighbour is reached in one round trip, and no core asks for a dead
+// Within the bounds, each live neighbor is reached in one round trip, and no core asks for a dead
 // address more than once a second.
 func TestResolutionWithinTheBounds(t *testing.T) {
 	for seed := range testenv.Size(4, 8, 200) {
@@ -30,7 +30,7 @@ func TestResolutionWithinTheBounds(t *testing.T) {
 				kinds = append(kinds, forwarded)
 			}
 			v6 := random.IntN(2) == 0
-			for range 2 { // the host restarts, and its neighbours keep its MAC address
+			for range 2 { // the host restarts, and its neighbors keep its MAC address
 				s := newSubnet(t, cfg, v6)
 				managerOf(s.h).PaceRepeats()
 				s.playBursts(random, kinds)
@@ -40,7 +40,7 @@ func TestResolutionWithinTheBounds(t *testing.T) {
 	}
 }
 
-// playBursts removes a random part of the neighbours, and sends bursts of packets to all addresses.
+// playBursts removes a random part of the neighbors, and sends bursts of packets to all addresses.
 func (s *subnet) playBursts(random *rand.Rand, kinds []traffic) {
 	addrs := slices.Clone(s.live[1:])
 	deadShare := random.Float64()
@@ -56,8 +56,8 @@ func (s *subnet) playBursts(random *rand.Rand, kinds []traffic) {
 	}
 }
 
-// mustReachInOneRoundTrip sends a packet to each address before any neighbour responds. The responses
-// to those requests must suffice for all live neighbours.
+// mustReachInOneRoundTrip sends a packet to each address before any neighbor responds. The responses
+// to those requests must suffice for all live neighbors.
 func (s *subnet) mustReachInOneRoundTrip(kind traffic, addrs []netip.Addr) {
 	s.t.Helper()
 	before := maps.Clone(s.received)

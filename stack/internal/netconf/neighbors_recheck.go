@@ -12,12 +12,12 @@ import (
 // maxRechecked limits the broadcasts that one sign of a move causes.
 const maxRechecked = 60
 
-// RecheckNeighbors probes the neighbours of an interface that may have moved to another network. It
-// skips the neighbours that were resolved after the time moved. The other cores call it when
+// RecheckNeighbors probes the neighbors of an interface that may have moved to another network. It
+// skips the neighbors that were resolved after the time moved. The other cores call it when
 // they receive Events.Moved.
 //
 // Most signs of a move are false alarms, so the host keeps using a MAC address until the first
-// reply replaces it, or until maxProbes probes have failed. With maxRechecked neighbours or more,
+// reply replaces it, or until maxProbes probes have failed. With maxRechecked neighbors or more,
 // all entries are kept until their regular probes fail.
 func (m *Manager) RecheckNeighbors(nic tcpip.NICID, moved time.Time) {
 	n := &m.neighbors
@@ -38,7 +38,7 @@ func (m *Manager) RecheckNeighbors(nic tcpip.NICID, moved time.Time) {
 	}
 }
 
-// probeUnconfirmed probes the neighbours that have not replied since RecheckNeighbors, and removes
+// probeUnconfirmed probes the neighbors that have not replied since RecheckNeighbors, and removes
 // the entries whose last probe has failed.
 func (n *neighbors) probeUnconfirmed() {
 	var probed, gone []Neighbor
@@ -63,8 +63,8 @@ func (n *neighbors) probeUnconfirmed() {
 	}
 }
 
-// confirm records that an ARP packet or an advertisement has named the MAC address of a neighbour.
-// It reports whether the caller must write that address to the neighbour's dynamic entry. That can
+// confirm records that an ARP packet or an advertisement has named the MAC address of a neighbor.
+// It reports whether the caller must write that address to the neighbor's dynamic entry. That can
 // be necessary for two reasons. gVisor ignores a new address in an ARP reply. And although it
 // adopts the address of a solicited advertisement with the override flag, it does not report that
 // change for a reachable entry.

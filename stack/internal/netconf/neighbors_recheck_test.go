@@ -14,12 +14,12 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
-// A neighborWorld is a host that watches its link, with a UDP socket that is connected to a neighbour.
+// A neighborWorld is a host that watches its link, with a UDP socket that is connected to a neighbor.
 type neighborWorld struct {
 	*world
 	plug   plug
 	peer   *stacktest.Movable
-	silent bool // the neighbour's replies are lost
+	silent bool // the neighbor's replies are lost
 	socket api.Socket
 	log    strings.Builder
 }
@@ -64,7 +64,7 @@ func (w *neighborWorld) write() []hal.MAC {
 	return w.peer.Sent
 }
 
-// mustReach checks for a while that datagrams reach the neighbour at once.
+// mustReach checks for a while that datagrams reach the neighbor at once.
 func (w *neighborWorld) mustReach(d time.Duration) {
 	w.t.Helper()
 	for start := w.now; w.now.Sub(start) < d; w.pass(250 * time.Millisecond) {

@@ -12,7 +12,7 @@ const (
 	sendersPerMap = 4096
 )
 
-// recentSenders records when unresolved neighbours have last sent a packet, because a program
+// recentSenders records when unresolved neighbors have last sent a packet, because a program
 // replies in a later turn. It holds at least the latest sendersPerMap senders, and at most twice as
 // many. Times are in nanoseconds of the host's clock. The zero value is empty.
 type recentSenders struct {

@@ -14,7 +14,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
-// A subnet is a world whose host has 1,001 live neighbours, of which it knows none yet. It listens on
+// A subnet is a world whose host has 1,001 live neighbors, of which it knows none yet. It listens on
 // TCP port 7.
 type subnet struct {
 	*world
@@ -34,7 +34,7 @@ func forEachSubnet(t *testing.T, f func(t *testing.T, s *subnet)) {
 	}
 }
 
-// A traffic is a way to make the host send a packet to a neighbour.
+// A traffic is a way to make the host send a packet to a neighbor.
 type traffic struct {
 	name string
 	room int // for unresolved next hops

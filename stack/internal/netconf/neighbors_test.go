@@ -11,10 +11,10 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 )
 
-// More neighbours are managed than the host probes in reachableTime. It probes each of them. When all are gone, its
+// More neighbors are managed than the host probes in reachableTime. It probes each of them. When all are gone, its
 // timer ends.
 func TestAllNeighborsAreProbed(t *testing.T) {
-	testenv.FullOnly(t, "thousands of neighbours")
+	testenv.FullOnly(t, "thousands of neighbors")
 	t.Parallel()
 	const size = probeBurst*int(reachableTime/time.Second) + 2*probeBurst
 	r := newRig(t, Config{MaxNeighbors: 8192}, Interface{Addrs: prefixes("10.0.0.1/16")})
@@ -30,14 +30,14 @@ func TestAllNeighborsAreProbed(t *testing.T) {
 	r.onARPRequest(func(a netip.Addr) hal.MAC { probed[a] = true; return macs[a] })
 	r.pass(reachableTime + 5*time.Second)
 	if len(probed) < size {
-		t.Errorf("%d of %d neighbours are probed", len(probed), size)
+		t.Errorf("%d of %d neighbors are probed", len(probed), size)
 	}
 	for a := range macs {
 		r.st.RemoveNeighbor(nic, gv.Protocol(a), gv.Address(a))
 	}
 	r.pass(retransTimer)
 	if n.timer != nil {
-		t.Error("the timer goes on without a neighbour")
+		t.Error("the timer goes on without a neighbor")
 	}
 }
 

@@ -128,7 +128,7 @@ func (i *iface) updatePrefix(o header.NDPPrefixInformation, now time.Time) {
 	ra := &i.ra
 	p := gv.SubnetPrefix(o.Subnet())
 	valid := o.ValidLifetime()
-	// A multicast prefix would make gVisor panic at the next neighbour advertisement.
+	// A multicast prefix would make gVisor panic at the next neighbor advertisement.
 	//
 	// Upstream cause (network/ipv6/ndp.go): handleRA generates multicast addresses from a multicast
 	// prefix. They stay tentative, although no duplicate address detection is running for them.

@@ -64,8 +64,8 @@ func (m *Manager) Advertise() (stop func(), err error) {
 	return a.stop, nil
 }
 
-// isRouter reports whether the host advertises itself as a router. Its neighbour advertisements
-// then need the router flag. Without the flag, a neighbour removes its routes through this host
+// isRouter reports whether the host advertises itself as a router. Its neighbor advertisements
+// then need the router flag. Without the flag, a neighbor removes its routes through this host
 // (RFC 4861, section 7.2.5).
 func (i *iface) isRouter() bool { return i.advertiser != nil }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // A router is the next hop of a route from DHCP or from an advertisement. The host probes each
-// router, by ARP or by a neighbour solicitation, and prefers the routers that respond (RFC 4861,
+// router, by ARP or by a neighbor solicitation, and prefers the routers that respond (RFC 4861,
 // section 6.3.6; RFC 1122, section 3.3.1.4). gVisor's own probes are not enough: they begin up to
 // 50 s after a router has failed, and only for a router that is in use.
 type router struct {
@@ -19,7 +19,7 @@ type router struct {
 	wait   int               // the number of calls of watch until the next probe
 	probes int               // the number of probes since the router's last response
 
-	// isHost is true if the router's last neighbour advertisement had no router flag (RFC 4861,
+	// isHost is true if the router's last neighbor advertisement had no router flag (RFC 4861,
 	// section 7.2.5).
 	isHost bool
 }
@@ -115,7 +115,7 @@ func (i *iface) allSilent(like netip.Addr) bool {
 	return !slices.ContainsFunc(i.routers, func(r *router) bool { return r.addr.Is4() == like.Is4() && !r.isSilent() })
 }
 
-// handleRouterReply records an ARP packet or a neighbour advertisement, if it is from a router. mac
+// handleRouterReply records an ARP packet or a neighbor advertisement, if it is from a router. mac
 // may be empty.
 func (m *Manager) handleRouterReply(k Neighbor, mac tcpip.LinkAddress, isRouter bool) {
 	i := m.interfaceOf(k.nic)

@@ -71,7 +71,7 @@ func TestAnswersFromTheOtherInterface(t *testing.T) {
 			}
 			defer stream.Close()
 			defer datagrams.Close()
-			for range 3 { // the first waits for the neighbour, later ones have a route
+			for range 3 { // the first waits for the neighbor, later ones have a route
 				datagrams.Write([]byte("question"))
 				buf := make([]byte, 100)
 				r := ok(t, h, api.Request{Kind: api.KindRead, Sock: s, Bufs: [][]byte{buf}})

@@ -57,7 +57,7 @@ func eui64(p netip.Prefix, mac hal.MAC) netip.Addr {
 	return netip.AddrFrom16(a)
 }
 
-// has6 reports whether the host replies to a neighbour solicitation for an address.
+// has6 reports whether the host replies to a neighbor solicitation for an address.
 func (w *world) has6(a netip.Addr) (yes bool) {
 	w.stations = append(w.stations, func(p []byte) {
 		yes = yes || p[12] == 0x86 && p[20] == 58 && p[54] == 136 && netip.AddrFrom16([16]byte(p[62:78])) == a
@@ -293,7 +293,7 @@ func (w *world) identifierKey() []byte {
 }
 
 // TestMulticastPrefix: the host forms no address under a multicast prefix, and takes the other prefixes of the
-// advertisement. gVisor would panic at a neighbour advertisement for such an address.
+// advertisement. gVisor would panic at a neighbor advertisement for such an address.
 func TestMulticastPrefix(t *testing.T) {
 	w := newWorld(t, 1)
 	group := netip.MustParsePrefix("ff02::/64")

@@ -52,7 +52,7 @@ func (m *Manager) Stats(nic tcpip.NICID) Stats {
 	return s
 }
 
-// NeighborStats is an entry of a neighbour table. It converts to stack.NeighborStats, which
+// NeighborStats is an entry of a neighbor table. It converts to stack.NeighborStats, which
 // documents the fields.
 type NeighborStats struct {
 	Addr  netip.Addr
@@ -60,7 +60,7 @@ type NeighborStats struct {
 	State string
 }
 
-// Neighbors lists the neighbour table of an interface, sorted by address. Any goroutine may call
+// Neighbors lists the neighbor table of an interface, sorted by address. Any goroutine may call
 // it.
 func (m *Manager) Neighbors(nic tcpip.NICID) []NeighborStats {
 	list := []NeighborStats{}

@@ -15,7 +15,7 @@
 // much as a request. Slow packets get a fixed share of the core's time, in equal parts for each
 // [Kind] that needs it, and dropping them counts too. They also get the spare time, in which the
 // core keeps up with its devices and has no requests. A core saves some of that for a burst.
-// A small reserve lets even a core without spare time answer a burst of its neighbours.
+// A small reserve lets even a core without spare time answer a burst of its neighbors.
 //
 // # How many SYNs get an answer?
 //

@@ -18,11 +18,11 @@ const (
 
 	NeighborRequest // a request for the host's MAC address
 	NeighborReply   // a reply to the host's request for a MAC address
-	Announcement    // any other message of ARP, neighbour discovery, IGMP or MLD
+	Announcement    // any other message of ARP, neighbor discovery, IGMP or MLD
 
 	// These packets keep the host connected. They are not Wanted, because a storm can forge them.
 	FromGateway  // one of the three kinds above, from a gateway or the DHCP server
-	FromNeighbor // the same from a neighbour that a socket uses
+	FromNeighbor // the same from a neighbor that a socket uses
 	Lease        // a DHCP message for the host's MAC address
 	TooBig       // a "packet too big" for a connection
 

@@ -16,7 +16,7 @@ const (
 	maxDebt = int64(4 * time.Millisecond)
 	minRun  = int64(500 * time.Microsecond)
 
-	// A neighbour cannot connect without an answer, and thousands may ask or reply at once. So even
+	// A neighbor cannot connect without an answer, and thousands may ask or reply at once. So even
 	// a core without spare time has a reserve for burstKinds. It regains one part in reserveParts of
 	// the time while these kinds have no debt, so a storm gets the reserve only at its onset.
 	burstKinds   = 1<<NeighborRequest | 1<<NeighborReply | 1<<FromNeighbor

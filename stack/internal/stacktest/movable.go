@@ -6,8 +6,8 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// A Movable is a fake neighbour whose MAC address can change. It has the addresses Movable4 and
-// Movable6, and replies to ARP and neighbour discovery.
+// A Movable is a fake neighbor whose MAC address can change. It has the addresses Movable4 and
+// Movable6, and replies to ARP and neighbor discovery.
 type Movable struct {
 	MAC  hal.MAC
 	Sent []hal.MAC // the destination of each datagram that the host has sent
@@ -15,7 +15,7 @@ type Movable struct {
 	link Link
 }
 
-// NewMovable attaches a neighbour.
+// NewMovable attaches a neighbor.
 func NewMovable(link Link, mac hal.MAC) *Movable {
 	m := &Movable{MAC: mac, link: link}
 	link.Attach(m.receive)
@@ -34,7 +34,7 @@ func (m *Movable) receive(p []byte) {
 	}
 }
 
-// Advertisement returns a neighbour advertisement with flags: 0x40 solicited, 0x20 override.
+// Advertisement returns a neighbor advertisement with flags: 0x40 solicited, 0x20 override.
 func (m *Movable) Advertisement(station hal.MAC, to netip.Addr, flags byte) []byte {
 	body := append([]byte{136, 0, 0, 0, flags, 0, 0, 0}, Movable6.AsSlice()...)
 	return Ether(station, m.MAC, 0x86dd, ICMP6(Movable6, to, append(append(body, 2, 1), m.MAC[:]...)))

@@ -57,7 +57,7 @@ func ARP(op byte, from hal.MAC, fromIP netip.Addr, to hal.MAC, toIP netip.Addr) 
 	return append(p, toIP.AsSlice()...)
 }
 
-// ICMP6 returns an ICMPv6 message with a valid checksum and hop limit 255, as neighbour
+// ICMP6 returns an ICMPv6 message with a valid checksum and hop limit 255, as neighbor
 // discovery requires.
 func ICMP6(from, to netip.Addr, body []byte) []byte {
 	if len(body)%2 > 0 {

@@ -14,7 +14,7 @@ type Router struct {
 	Options  []byte // the options of the router's advertisements
 	Lifetime uint16 // as a default router, in seconds
 	Flags    byte   // the flags of the advertisements, which include the preference
-	IsHost   bool   // the router's neighbour advertisements have no router flag
+	IsHost   bool   // the router's neighbor advertisements have no router flag
 	Off      bool   // the router does not respond
 
 	// Used reports whether another host has an address. That host then replies to probes.
@@ -63,7 +63,7 @@ func (r *Router) receive(p []byte) {
 	}
 }
 
-// neighbor returns a neighbour advertisement of target with the link address mac.
+// neighbor returns a neighbor advertisement of target with the link address mac.
 func (r *Router) neighbor(mac hal.MAC, target, to netip.Addr) []byte {
 	body := append([]byte{136, 0, 0, 0, 0x60, 0, 0, 0}, target.AsSlice()...)
 	body = append(append(body, 2, 1), mac[:]...)

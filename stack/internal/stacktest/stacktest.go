@@ -1,5 +1,5 @@
 // Package stacktest has the fake peers that the tests of stack and netconf share: a DHCP server, an
-// IPv6 router and a neighbour, with the functions that build their packets. It does not import
+// IPv6 router and a neighbor, with the functions that build their packets. It does not import
 // package stack, so that the internal tests of stack can use it.
 //
 // A fake peer is attached to a [Link]. It responds to the frames that the test passes on from the

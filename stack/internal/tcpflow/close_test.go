@@ -97,7 +97,7 @@ func TestNoEndLeavesAnythingBehind(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, hops := newRig(t, plenty), new(neighbors)
-			client, _ := r.connect() // resolves the neighbours, and shows the addresses of the next connection
+			client, _ := r.connect() // resolves the neighbors, and shows the addresses of the next connection
 			port := client.LocalAddress().Port
 			keys := map[*core]bridge.FlowKey{r.client: client.key, r.server: serverKey(port)}
 			client.Reset(nil)
