@@ -62,20 +62,34 @@ func TestDialedSocketIsReusedUnlessBound(t *testing.T) {
 	}
 }
 
-// No response can carry the ACK of the last FIN, and the flow cannot be reused until it is sent.
-func TestLastFINIsAcknowledgedAtOnce(t *testing.T) {
-	p := newQuietPair(t)
-	s := p.dial(func(api.QD) {})
-	p.must(p.server.Shutdown(p.far, api.ShutWrite))
-	p.wait(p.client, p.token(p.client.Pop(p.near)))
-	p.must(p.client.Close(p.near))
-	var isPending bool
-	p.turnUntil(func() bool {
-		isPending = p.host.own.flows.HasPendingAcks()
-		return s.conn.hasEnded()
-	})
-	if isPending {
-		t.Error("the ACK waits for a response")
+// Three connections receive their peer's last FIN in one turn. A server lets all three ACKs wait for
+// other segments. A client lets only one wait, so that the other flows can be reused.
+func TestLastAcksOfDialsDoNotPileUp(t *testing.T) {
+	for want, open := range map[int]func(quietPair) *socket{
+		1: func(p quietPair) *socket { return p.dial(func(api.QD) {}) },
+		3: quietPair.reconnect,
+	} {
+		p, most := newQuietPair(t), 0
+		for range 5 { // a turn between two FINs sends the ACKs that wait
+			var last *socket
+			var peers []api.QD
+			for range 3 {
+				last = open(p)
+				p.must(p.server.Shutdown(p.far, api.ShutWrite))
+				p.wait(p.client, p.token(p.client.Pop(p.near)))
+				peers = append(peers, p.near)
+			}
+			for _, qd := range peers {
+				p.must(p.client.Close(qd))
+			}
+			p.turnUntil(func() bool {
+				most = max(most, *private[int](&p.host.own.flows, "numPendingAcks"))
+				return last.conn.hasEnded()
+			})
+		}
+		if min(most, 3) != want { // the ACKs of earlier rounds may still wait too
+			t.Errorf("up to %d ACKs have waited, want %d", most, want)
+		}
 	}
 }
 
