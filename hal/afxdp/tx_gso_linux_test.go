@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -168,7 +169,7 @@ func TestUDPGSORule(t *testing.T) {
 				dev, err := Open(c)
 				return dev, facts, err
 			}
-			netiftest.UDPGSORule(t, variant{}.cable(t).near, "afxdp:veth0", open)
+			netiftest.UDPGSORule(t, variant{}.cable(t).near, "afxdp:veth0", afpacket.Offloads(), open)
 		})
 	}
 }

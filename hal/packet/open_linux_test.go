@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -251,7 +252,7 @@ func TestProbe(t *testing.T) {
 
 func TestUDPGSORule(t *testing.T) {
 	ours, _ := cable(t)
-	netiftest.UDPGSORule(t, ours, "packet:veth0", func(s hal.Spec, release string) (hal.Device, []hal.Fact, error) {
+	netiftest.UDPGSORule(t, ours, "packet:veth0", afpacket.Offloads(), func(s hal.Spec, release string) (hal.Device, []hal.Fact, error) {
 		c, _ := fromSpec(s)
 		c.udpGSO.Release = release
 		facts, err := c.facts()

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -446,7 +447,7 @@ func TestProbe(t *testing.T) {
 }
 
 func TestUDPGSORule(t *testing.T) {
-	netiftest.UDPGSORule(t, namespace(t), "tap:rt0", func(s hal.Spec, release string) (hal.Device, []hal.Fact, error) {
+	netiftest.UDPGSORule(t, namespace(t), "tap:rt0", afpacket.Offloads(), func(s hal.Spec, release string) (hal.Device, []hal.Fact, error) {
 		c, _ := fromSpec(s)
 		c.udpGSO.Release = release
 		dev, err := Open(c)

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/udpgso"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
@@ -16,9 +15,9 @@ func init() { udpgso.TestRelease = "7.1.0" }
 
 // UDPGSORule checks that a driver follows the rule of package udpgso. It adds keys to spec, and
 // calls open in ns. open must behave as if the kernel had the given release. It returns the facts of
-// the driver's Inspect, or nil if the driver has none.
-func UDPGSORule(t *testing.T, ns *netlab.Namespace, spec string, open func(s hal.Spec, release string) (hal.Device, []hal.Fact, error)) {
-	isSupported := afpacket.Offloads()&hal.USO != 0
+// the driver's Inspect, or nil if the driver has none. supported are the real kernel's offloads.
+func UDPGSORule(t *testing.T, ns *netlab.Namespace, spec string, supported hal.Offload, open func(s hal.Spec, release string) (hal.Device, []hal.Fact, error)) {
+	isSupported := supported&hal.USO != 0
 	for _, c := range []struct {
 		release, keys string
 		isOn, warns   bool
