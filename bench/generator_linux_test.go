@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -43,6 +44,8 @@ func serveFaulty(words []string, _ io.Reader, _ io.Writer) error {
 	}
 }
 
+var oneAtATime sync.Mutex
+
 func echoWithBug(c net.Conn, bug string) {
 	defer c.Close()
 	for echoes := 0; ; echoes++ {
@@ -57,6 +60,10 @@ func echoWithBug(c net.Conn, bug string) {
 			p = append(p, 0)
 		case "close":
 			return
+		case "slow":
+			oneAtATime.Lock()
+			time.Sleep(time.Millisecond)
+			oneAtATime.Unlock()
 		case "mute":
 			if echoes >= 2 { // the generator has opened its connections by then
 				continue
@@ -96,6 +103,26 @@ func TestSilencedServerGetsAFigure(t *testing.T) {
 	}
 	if rate := r.Ratios[0].MedianRound[1]; rate <= 0 || rate > 100 {
 		t.Errorf("got %v responses a second, want about one in 20 ms", rate)
+	}
+}
+
+// The slow server needs at least 1 ms for each request, so it falls ever further behind 10,000 a
+// second. The last requests of 3 s were due more than 2 s earlier, although each of them waits for
+// only 63 others once it is sent.
+func TestOpenLoopCountsFromTheDueTime(t *testing.T) {
+	server := "slow=" + faultyCommand(t) + "slow"
+	needLab(t)
+	file := filepath.Join(t.TempDir(), "result.json")
+	args := []string{"--rounds=1", "--time=600ms", "--warm=0", "--workload=dpdk-open", "--server", server, "--out", file}
+	if err := run(t.Context(), args, console{out: io.Discard, err: t.Output()}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := report.Load(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if p99 := r.Ratios[1].MedianRound[1]; p99 < 1e6 {
+		t.Errorf("got a p99 of %v µs, want more than a second", p99)
 	}
 }
 
@@ -184,7 +211,7 @@ func TestServersOfTheTableAreMerged(t *testing.T) {
 	testenv.Need(t, "dpdk", probe("dpdk"))
 	needLab(t)
 	file := filepath.Join(t.TempDir(), "figures.json")
-	old := report.Result{Stacks: []string{"a version"}, Ratios: []report.Ratio{{Key: report.Rows[0].Key}}}
+	old := report.Result{Ratios: []report.Ratio{{Key: report.Rows[0].Key}}}
 	if err := old.Save(file); err != nil {
 		t.Fatal(err)
 	}
@@ -197,7 +224,7 @@ func TestServersOfTheTableAreMerged(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, err := report.Load(file)
-	if err != nil || len(r.Stacks) != 1 || len(r.Ratios) != 4 {
-		t.Errorf("want the old version, the old row and three new rows: %+v, %v", r, err)
+	if err != nil || len(r.Ratios) != 4 {
+		t.Errorf("want the old row and three new rows: %+v, %v", r, err)
 	}
 }

@@ -16,25 +16,28 @@ import (
 // memifAddr is the address of every server on the cable Memif, so that a server's own configuration file can name it.
 const memifAddr = "10.77.0.2"
 
+// backends are the addresses at which the generator echoes for a proxy.
+const backends = "10.77.0.8:7,10.77.0.9:7,10.77.0.10:7,10.77.0.11:7,10.77.0.12:7,10.77.0.13:7,10.77.0.14:7,10.77.0.15:7"
+
 const memifSpec = "dpdk:net_memif0?huge=off&role=server&socket={socket}"
 
-// onDPDK returns a peer on the cable Memif that runs a role of package serve, with one of the two TCPs.
-// Apart from the limits on connections, its host has the default settings.
-func onDPDK(name, role, tcp string, only []string) Peer {
+// onDPDK returns a peer on the cable Memif that runs a role of package serve, for some workloads.
+// Apart from the variables in env and the limits on connections, its host has the default settings.
+func onDPDK(name, role string, only []string, env ...string) Peer {
 	return Peer{
 		Name: name, Net: role == "net", Cable: Memif, Only: only,
 		Words: []string{role, memifSpec, memifAddr + "/24"},
-		Env:   []string{"RINGTAIL_TCP=" + tcp, "RINGTAIL_MAX_CONNS=200000", "RINGTAIL_MAX_CONNS_PER_PEER=200000"},
+		Env:   append([]string{"RINGTAIL_MAX_CONNS=200000", "RINGTAIL_MAX_CONNS_PER_PEER=200000"}, env...),
 	}
 }
 
-// exampleOnDPDK returns a peer on the cable Memif that runs an example, for one workload.
-func exampleOnDPDK(example, workload string) Peer {
+// exampleOnDPDK returns a peer on the cable Memif that runs an example, for some workloads.
+func exampleOnDPDK(example string, only []string, args ...string) Peer {
 	program := "{dir}/dpdk-" + example
 	return Peer{
-		Name: "ours-dpdk-" + example, Net: true, Cable: Memif, Only: []string{workload},
+		Name: "ours-dpdk-" + example, Net: true, Cable: Memif, Only: only,
 		Build: []string{"go", "-C", "../examples", "build", "-tags=dpdk", "-buildvcs=false", "-o", program, "./" + example},
-		C:     []string{program, "--hal=" + memifSpec, "--addr=" + memifAddr + "/24", "--no-address-check"},
+		C:     append([]string{program, "--hal=" + memifSpec, "--addr=" + memifAddr + "/24", "--no-address-check"}, args...),
 	}
 }
 

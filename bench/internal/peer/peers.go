@@ -1,6 +1,8 @@
 package peer
 
 import (
+	"slices"
+
 	"github.com/ringtail-net/ringtail/bench/internal/place"
 	"github.com/ringtail-net/ringtail/bench/internal/workload"
 )
@@ -57,17 +59,19 @@ var Base = []Peer{
 	},
 	{Name: "bare-packet", Cable: Veth, Offloads: true, C: []string{"{dir}/reflector", "{if}"}, Only: []string{"udp-rtt"}},
 
-	onDPDK("ours-dpdk", "batch", "", inBatches),
-	onDPDK("ours-dpdk-net", "net", "", onNetAPI),
-	onDPDK("ours-dpdk-server", "server", "", onServer),
-	onDPDK("ours-dpdk-gvisor", "server", "gvisor", onServer),
-	onDPDK("ours-dpdk-gvisor-net", "net", "gvisor", onNetAPI),
-	exampleOnDPDK("fast-http", "dpdk-http"),
-	exampleOnDPDK("key-value", "dpdk-get"),
+	onDPDK("ours-dpdk", "batch", inBatches),
+	onDPDK("ours-dpdk-net", "net", onNetAPI),
+	onDPDK("ours-dpdk-server", "server", onServer),
+	onDPDK("ours-dpdk-server-spin", "server", onServer, "RINGTAIL_SLEEP=never"),
+	onDPDK("ours-dpdk-gvisor", "server", onServer, "RINGTAIL_TCP=gvisor"),
+	onDPDK("ours-dpdk-gvisor-net", "net", onNetAPI, "RINGTAIL_TCP=gvisor"),
+	exampleOnDPDK("fast-http", []string{"dpdk-http"}),
+	exampleOnDPDK("key-value", []string{"dpdk-get"}),
+	exampleOnDPDK("load-balancer", proxies, "--listen=[::]:15", "--to="+backends),
 	{Name: "bare-dpdk", Cable: Memif, OnDPDK: "reflector", C: []string{"{dir}/dpdk-reflector", "{socket}"}, Only: echoesAndJSON},
 	{
 		Name: "lwip-dpdk", Cable: Memif, OnDPDK: "lwip", C: []string{"{dir}/dpdk-lwip", "{socket}"},
-		Only: []string{"dpdk-rtt", "dpdk-64", "dpdk-flood", "dpdk-connect", "dpdk-download", "dpdk-udp"}, // lwIP searches its connections in a list
+		Only: []string{"dpdk-rtt", "dpdk-open", "dpdk-64", "dpdk-flood", "dpdk-connect", "dpdk-download", "dpdk-udp"}, // lwIP searches its connections in a list
 	},
 }
 
@@ -77,9 +81,10 @@ var (
 	heap   = []string{workload.Heap}
 	askNet = []string{"ask-net"}
 
-	tcpEchoes     = []string{"dpdk-rtt", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-flood", "dpdk-connect"}
+	tcpEchoes     = []string{"dpdk-rtt", "dpdk-open", "dpdk-64", "dpdk-10000", "dpdk-100000", "dpdk-flood", "dpdk-connect"}
 	onServer      = append([]string{"dpdk-close", "dpdk-download", "dpdk-1m", "dpdk-upload-4k", "dpdk-download-4k", "dpdk-upload-256k"}, tcpEchoes...)
 	inBatches     = append([]string{"dpdk-download", "dpdk-udp"}, tcpEchoes...)
 	echoesAndJSON = append([]string{"dpdk-udp", "dpdk-json"}, tcpEchoes...)
-	onNetAPI      = append([]string{"dpdk-http"}, echoesAndJSON...)
+	proxies       = []string{"dpdk-proxy", "dpdk-proxy-connect"}
+	onNetAPI      = slices.Concat([]string{"dpdk-http"}, proxies, echoesAndJSON)
 )

@@ -18,13 +18,17 @@ type chartGroup struct {
 }
 
 var chartGroups = []chartGroup{
-	{onDPDK, "DPDK on shared memory, package server", []Key{
+	{onDPDK, "DPDK on shared memory, package server unless another API is named", []Key{
 		headline,
 		{dpdkServer, lwIP, "dpdk-64", workload.Rate},
 		{dpdkServer, fStack, "dpdk-100000", workload.Rate},
 		{dpdkFastHTTP, fStackNginx, "dpdk-http", workload.Rate},
 		{dpdkServer, fStack, "dpdk-connect", workload.Rate},
 		{dpdkServer, lwIP, "dpdk-connect", workload.Rate},
+		{dpdkServer, fStack, "dpdk-open", workload.P50},
+		{dpdkSpinning, fStack, "dpdk-open", workload.P50},
+		{dpdkBalancer, fStack, "dpdk-proxy", workload.Rate},
+		{dpdkBalancer, fStack, "dpdk-proxy-connect", workload.Rate},
 	}},
 	{onXDP, "AF_XDP on a veth pair", []Key{
 		{xdp, c, "tcp-rtt", workload.P50},
@@ -125,7 +129,7 @@ func (c *chart) row(r Ratio) {
 	}
 	if row := r.row(); row.Work != c.work { // a further opponent shares the label
 		c.work = row.Work
-		c.text(workX, "", strings.ReplaceAll(row.shortWork(), "`", ""))
+		c.text(workX, "", strings.ReplaceAll(strings.TrimSuffix(row.shortWork(), byDPDK), "`", ""))
 	}
 	c.text(opponentX, "", r.opponent())
 	fmt.Fprintf(&c.body, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"14\" class=%q/>\n", left, c.y-12, right-left, class)

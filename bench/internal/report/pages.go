@@ -12,10 +12,10 @@ import (
 func (r *Result) Manual() map[string]string {
 	return map[string]string{
 		"DPDK": r.page(onDPDK), "AF_XDP": r.page(onXDP), "unchanged": r.page(unchanged),
-		"machine": "Unless a table names another machine, it was measured on " + r.usualMachine() + ".\n",
-		"further": r.further(),
-		"APIs":    r.apis(),
-		"stacks":  "- " + strings.Join(r.Stacks, "\n- ") + "\n",
+		"machine":   "Unless a table names another machine, it was measured on " + r.usualMachine() + ".\n",
+		"further":   r.further(),
+		"APIs":      r.apis(),
+		"open loop": r.openLoop(), "proxy": r.proxies(),
 	}
 }
 
@@ -51,6 +51,45 @@ func (r *Result) apis() string {
 	return s + "\n" + notes(shown, r.usualMachine())
 }
 
+// openLoop returns the table of latencies at a fixed rate.
+func (r *Result) openLoop() string {
+	latencies := func(peer string) [2]Key {
+		return [2]Key{{peer, fStack, "dpdk-open", workload.P50}, {peer, fStack, "dpdk-open", workload.P99}}
+	}
+	return r.pairs("| settings | p50 | p99 |", pair{"default", latencies(dpdkServer)}, pair{"`--sleep never`", latencies(dpdkSpinning)})
+}
+
+// proxies returns the table of the proxies on DPDK.
+func (r *Result) proxies() string {
+	rates := func(peer string) [2]Key {
+		return [2]Key{{peer, fStack, "dpdk-proxy", workload.Rate}, {peer, fStack, "dpdk-proxy-connect", workload.Rate}}
+	}
+	return r.pairs("| proxy | kept connections | a connection for each request |",
+		pair{"example load-balancer", rates(dpdkBalancer)}, pair{"net API with `io.Copy`", rates(dpdkNet)})
+}
+
+// A pair is a line of a table that shows two rows side by side.
+type pair struct {
+	name string
+	keys [2]Key
+}
+
+// pairs returns such a table. Each cell has the figures of both sides, and their ratio.
+func (r *Result) pairs(header string, lines ...pair) string {
+	s := header + "\n|---|---|---|\n"
+	var shown []Ratio
+	for _, line := range lines {
+		s += "| " + line.name
+		for _, key := range line.keys {
+			ratio := r.find(key)
+			s += fmt.Sprintf(" | %s against %s: %s", key.amount(ratio.MedianRound[0]), key.amount(ratio.MedianRound[1]), ratio.marked())
+			shown = append(shown, ratio)
+		}
+		s += " |\n"
+	}
+	return s + "\n" + notes(shown, r.usualMachine())
+}
+
 // furtherRows support the manual's advice on devices, and its list of losses.
 var furtherRows = []Key{
 	{packetNet, goNet, "h2", workload.Rate},
@@ -58,6 +97,7 @@ var furtherRows = []Key{
 	{xdpNet, goNet, "proxy", workload.Rate},
 	{packetNet, goNet, "grpc", workload.Rate},
 	{xdpNet, goNet, "grpc", workload.Rate},
+	{xdpNet, goNet, "busy", workload.Rate},
 	{xdpCache, gnet, "cache-set", workload.Rate},
 	{build, goBuild, "json-10000", workload.Rate},
 	{build, goBuild, "fan-out", workload.Rate},

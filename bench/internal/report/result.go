@@ -27,10 +27,6 @@ type Round map[CellKey]Cell
 
 // A Result is the outcome of a run, and the content of its file.
 type Result struct {
-	// Stacks has the versions and settings of the other stacks on DPDK, as sentences of the manual.
-	// It is written into the file by hand, and Merge keeps it.
-	Stacks []string `json:"stacks,omitempty"`
-
 	Cores  int     `json:"cores,omitempty"` // of the host, in a result of the program cores
 	Ratios []Ratio `json:"ratios"`
 }
@@ -114,7 +110,7 @@ func (k Key) ratioOf(pair [2]Cell) float64 {
 
 // Merge returns the table's rows in their order. It takes a row from old only if r lacks that row.
 func (r *Result) Merge(old *Result) *Result {
-	merged, all := &Result{Stacks: old.Stacks}, slices.Concat(r.Ratios, old.Ratios)
+	merged, all := new(Result), slices.Concat(r.Ratios, old.Ratios)
 	for _, row := range Rows {
 		if i := slices.IndexFunc(all, func(r Ratio) bool { return r.Key == row.Key }); i >= 0 {
 			merged.Ratios = append(merged.Ratios, all[i])

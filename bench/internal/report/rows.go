@@ -23,12 +23,14 @@ const (
 	dpdk          = "ours-dpdk"
 	dpdkNet       = "ours-dpdk-net"
 	dpdkServer    = "ours-dpdk-server"
+	dpdkSpinning  = "ours-dpdk-server-spin"
 	dpdkGVisor    = "ours-dpdk-gvisor"
 	dpdkGVisorNet = "ours-dpdk-gvisor-net"
 	lwIP          = "lwip-dpdk"
 	bareDPDK      = "bare-dpdk"
 	dpdkKeyValue  = "ours-dpdk-key-value"
 	dpdkFastHTTP  = "ours-dpdk-fast-http"
+	dpdkBalancer  = "ours-dpdk-load-balancer"
 
 	// The repository lacks these peers. Their rows are measured only if --server supplies them.
 	fStack      = "f-stack"
@@ -55,6 +57,7 @@ var opponents = map[string]string{
 	barePacket:    "busy-polled packet socket in C, no stack",
 	dpdk:          "a loop with batches",
 	dpdkNet:       "the net API",
+	dpdkServer:    "default settings",
 	dpdkGVisor:    "`--tcp gvisor`",
 	dpdkGVisorNet: "`--tcp gvisor`",
 	lwIP:          "Debian's lwIP",
@@ -85,9 +88,10 @@ var Rows = []Row{
 	{"a connection for each echo" + byDPDK, Key{dpdkServer, fStack, "dpdk-connect", workload.Rate}, onDPDK},
 	{"a connection for each echo" + byDPDK, Key{dpdkServer, lwIP, "dpdk-connect", workload.Rate}, onDPDK},
 	{"a connection for each echo, server closes" + byDPDK, Key{dpdkServer, fStack, "dpdk-close", workload.Rate}, onDPDK},
+	{"a connection for each echo, net API" + byDPDK, Key{dpdkNet, fStack, "dpdk-connect", workload.Rate}, onDPDK},
 	{"requests of 4 KB, 64 connections" + byDPDK, Key{dpdkServer, fStack, "dpdk-upload-4k", workload.Rate}, onDPDK},
 	{"requests of 256 KB, 64 connections" + byDPDK, Key{dpdkServer, fStack, "dpdk-upload-256k", workload.Rate}, onDPDK},
-	{"responses of 4 KB, 64 connections" + byDPDK, Key{dpdkServer, fStack, "dpdk-download-4k", workload.Rate}, onDPDK},
+	{"responses of 4 KB, 64 connections" + byDPDK, Key{dpdkServer, fStack, "dpdk-download-4k", workload.Rate}, unlisted},
 	{"responses of 64 KB" + byDPDK, Key{dpdkServer, fStack, "dpdk-download", workload.Rate}, unlisted},
 	{"responses of 64 KB" + byDPDK, Key{dpdkServer, lwIP, "dpdk-download", workload.Rate}, unlisted},
 	{"responses of 1 MB" + byDPDK, Key{dpdkServer, fStack, "dpdk-1m", workload.Rate}, onDPDK},
@@ -97,6 +101,20 @@ var Rows = []Row{
 	{"example fast-http, 64 connections" + byDPDK, Key{dpdkFastHTTP, fStackNginx, "dpdk-http", workload.Rate}, onDPDK},
 	{"fasthttp's own server, net API, 64 connections" + byDPDK, Key{dpdkNet, fStackNginx, "dpdk-http", workload.Rate}, onDPDK},
 	{"net/http, JSON, 64 connections" + byDPDK, Key{dpdkNet, dpdkGVisorNet, "dpdk-json", workload.Rate}, onDPDK},
+
+	// The open loop and the proxies have tables of their own in the manual.
+	{"10,000 echoes a second: p50, default settings" + byDPDK, Key{dpdkServer, fStack, "dpdk-open", workload.P50}, unlisted},
+	{"10,000 echoes a second: p99, default settings" + byDPDK, Key{dpdkServer, fStack, "dpdk-open", workload.P99}, unlisted},
+	{"10,000 echoes a second: p50, `--sleep never`" + byDPDK, Key{dpdkSpinning, fStack, "dpdk-open", workload.P50}, unlisted},
+	{"10,000 echoes a second: p99, `--sleep never`" + byDPDK, Key{dpdkSpinning, fStack, "dpdk-open", workload.P99}, unlisted},
+	{"10,000 echoes a second: p50, `--sleep never`" + byDPDK, Key{dpdkSpinning, dpdkServer, "dpdk-open", workload.P50}, unlisted},
+
+	{"proxy, example load-balancer, kept connections" + byDPDK, Key{dpdkBalancer, fStack, "dpdk-proxy", workload.Rate}, unlisted},
+	{"proxy, example load-balancer, new connections" + byDPDK, Key{dpdkBalancer, fStack, "dpdk-proxy-connect", workload.Rate}, unlisted},
+	{"proxy, net API, kept connections" + byDPDK, Key{dpdkNet, fStack, "dpdk-proxy", workload.Rate}, unlisted},
+	{"proxy, net API, new connections" + byDPDK, Key{dpdkNet, fStack, "dpdk-proxy-connect", workload.Rate}, unlisted},
+	{"proxy, example load-balancer, kept connections" + byDPDK, Key{dpdkBalancer, dpdkNet, "dpdk-proxy", workload.Rate}, unlisted},
+	{"proxy, example load-balancer, new connections" + byDPDK, Key{dpdkBalancer, dpdkNet, "dpdk-proxy-connect", workload.Rate}, unlisted},
 
 	// The manual's table of the APIs has a line for each of these pairs.
 	{"TCP echo: round trip" + byDPDK, Key{dpdkServer, dpdkNet, "dpdk-rtt", workload.P50}, unlisted},
@@ -136,7 +154,7 @@ var Rows = []Row{
 	{"gRPC, unary calls, AF_XDP", Key{xdpNet, goNet, "grpc", workload.Rate}, unlisted},
 	{"net/http, responses of 1 MB, AF_XDP, `gso=off`", Key{xdpRingNet, goNet, "page-1m", workload.Rate}, onXDP},
 	{"net/http, responses of 1 MB, AF_XDP, `gso=on`", Key{xdpGSONet, goNet, "page-1m", workload.Rate}, onXDP},
-	{"net/http beside a computing goroutine, AF_XDP", Key{xdpNet, goNet, "busy", workload.Rate}, onXDP},
+	{"net/http beside a computing goroutine, AF_XDP", Key{xdpNet, goNet, "busy", workload.Rate}, unlisted},
 	{"net/http, HTTP/2, packet socket", Key{packetNet, goNet, "h2", workload.Rate}, unlisted},
 	{"gRPC, packet socket", Key{packetNet, goNet, "grpc", workload.Rate}, unlisted},
 	{"reverse proxy, packet socket", Key{packetNet, goNet, "proxy", workload.Rate}, unlisted},
@@ -156,6 +174,7 @@ var Rows = []Row{
 	{"TCP echo, AF_XDP, queue API: p99.9", Key{xdp, c, "tcp-rtt", workload.P999}, unlisted},
 	{"TCP echo: round trip, AF_XDP, queue API", Key{xdp, "gvisor-xdp", "tcp-rtt", workload.P50}, unlisted},
 	{"UDP echo, packet socket, queue API", Key{packet, barePacket, "udp-rtt", workload.P50}, unlisted},
+	{"bulk received (an upload), AF_XDP, queue API", Key{xdp, c, "bulk-up", workload.Rate}, onXDP},
 	{"bulk received, packet socket, queue API", Key{packet, c, "bulk-up", workload.Rate}, unlisted},
 	{"bulk sent, packet socket, queue API", Key{packet, c, "bulk-down", workload.Rate}, unlisted},
 	{"flood of datagrams, TAP, queue API", Key{"ours-tap-unicast", "kernel-go-unicast", workload.Feed, workload.Rate}, unlisted},

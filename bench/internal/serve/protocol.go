@@ -12,6 +12,7 @@ const (
 	SmallUploadPort   = 12
 	SmallDownloadPort = 13
 	LargeUploadPort   = 14
+	ProxyPort         = 15
 	ChargenPort       = 19
 	DNSPort           = 53
 	HTTPPort          = 80

@@ -32,15 +32,16 @@ type Service func(f NetAPI, backend string) error
 // Services are the services by name. The benchmark's main program adds those that need large
 // modules, so that "ringtail build" does not have to compile them.
 var Services = map[string]Service{
-	"echoes": func(f NetAPI, _ string) error { return Echoes(f) },
-	"http":   func(f NetAPI, _ string) error { return serveHTTP(f, site()) },
-	"https":  func(f NetAPI, _ string) error { return serveHTTPS(f, site()) },
-	"busy":   serveBusy,
-	"files":  serveFiles,
-	"hub":    serveHub,
-	"proxy":  serveProxy,
-	"relay":  serveRelay,
-	"quic":   serveQUIC,
+	"echoes":   func(f NetAPI, _ string) error { return Echoes(f) },
+	"http":     func(f NetAPI, _ string) error { return serveHTTP(f, site()) },
+	"https":    func(f NetAPI, _ string) error { return serveHTTPS(f, site()) },
+	"busy":     serveBusy,
+	"files":    serveFiles,
+	"hub":      serveHub,
+	"proxy":    serveProxy,
+	"relay":    serveRelay,
+	"balancer": serveBalancer,
+	"quic":     serveQUIC,
 }
 
 // Net serves on a NetAPI until the end of in. The first line of in has the name of one of the

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"sync"
+	"sync/atomic"
 )
 
 // largePort is the port on which the C server answers each request with 1 MiB.
@@ -31,4 +33,33 @@ func serveRelay(f NetAPI, backend string) error {
 		io.Copy(server, client)
 	})
 	return nil
+}
+
+// serveBalancer serves a TCP proxy for the generator on memif. Like examples/load-balancer, it gives
+// each connection the next backend, and passes a half-close on.
+func serveBalancer(f NetAPI, _ string) error {
+	ln, err := f.Listen(ProxyPort)
+	if err != nil {
+		return err
+	}
+	var turn atomic.Uint32
+	go accept(ln, func(client io.ReadWriter) {
+		backend := netip.AddrFrom4([4]byte{10, 77, 0, 8 + byte(turn.Add(1)%8)}) // the generator's addresses
+		server, err := f.Dial(context.Background(), netip.AddrPortFrom(backend, EchoPort))
+		if err != nil {
+			return // the client reports the closed connection
+		}
+		defer server.Close()
+		var upload sync.WaitGroup
+		upload.Go(func() { forward(server, client) })
+		forward(client, server)
+		upload.Wait()
+	})
+	return nil
+}
+
+// forward copies until EOF or an error, and then closes the sending side of to.
+func forward(to io.Writer, from io.Reader) {
+	io.Copy(to, from)
+	to.(interface{ CloseWrite() error }).CloseWrite()
 }

@@ -72,7 +72,7 @@ func (t *Tools) BuildOnDPDK(ctx context.Context, name string) error {
 	if err != nil {
 		return fmt.Errorf("%s.c lacks a library: install Debian's packages %s: pkg-config: %w", name, debian, err)
 	}
-	args := append([]string{"-O3", "-D_GNU_SOURCE", "-o", "dpdk-" + name, "c/dpdk/" + name + ".c"}, strings.Fields(string(flags))...)
+	args := append([]string{"-O3", "-D_GNU_SOURCE", "-o", "dpdk-" + name, "c/dpdk/" + name + ".c", "-lm"}, strings.Fields(string(flags))...)
 	gcc := exec.CommandContext(ctx, "gcc", append(args, "-march=native")...) // last, to override DPDK's -march
 	gcc.Dir = t.Dir
 	if out, err := gcc.CombinedOutput(); err != nil {

@@ -60,6 +60,7 @@ var All = []Workload{
 	{Name: "bulk-down", Figure: Rate, Number: 1, client: "down", Bulk: true},
 
 	{Name: "dpdk-rtt", Figure: P50, Number: 1, Memif: true, client: "echo"},
+	{Name: "dpdk-open", Figure: P50, Also: P99, PerSecond: 10000, Number: 64, Stretch: 5, Memif: true, client: "echo"},
 	{Name: "dpdk-64", Figure: Rate, Number: 64, Memif: true, client: "echo"},
 	{Name: "dpdk-10000", Figure: Rate, Number: 10000, Stretch: 2, Memif: true, client: "echo"},
 	{Name: "dpdk-100000", Figure: Rate, Number: 100000, Stretch: 5, Memif: true, client: "echo"},
@@ -71,6 +72,8 @@ var All = []Workload{
 	{Name: "dpdk-upload-4k", Figure: Rate, Number: 64, Memif: true, client: "small-upload"},
 	{Name: "dpdk-download-4k", Figure: Rate, Number: 64, Memif: true, client: "small-download"},
 	{Name: "dpdk-upload-256k", Figure: Rate, Number: 64, Stretch: 3, Memif: true, client: "large-upload"}, // all 64 may end together
+	{Name: "dpdk-proxy", Figure: Rate, Number: 64, Service: "balancer", Memif: true, client: "proxy"},
+	{Name: "dpdk-proxy-connect", Figure: Rate, Number: 64, Stretch: 4, Service: "balancer", Memif: true, client: "proxy-connect"},
 	{Name: "dpdk-udp", Figure: Rate, Number: 128, Memif: true, client: "udp"},
 	{Name: "dpdk-json", Figure: Rate, Number: 64, Service: "http", Memif: true, client: "json"},
 	{Name: "dpdk-http", Figure: Rate, Number: 64, Service: "fasthttp", Memif: true, client: "http"},

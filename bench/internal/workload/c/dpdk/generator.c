@@ -3,10 +3,10 @@
  * verifies every checksum and every byte of a response, and fails if a response is missing,
  * except beside a flood.
  *
- *	generator SOCKET WORKLOAD ADDRESS SECONDS WARMUP RAWFILE CONNECTIONS
+ *	generator SOCKET WORKLOAD ADDRESS SECONDS WARMUP RAWFILE CONNECTIONS RATE
  *
- * Its input and output are those of ../client.c. RAWFILE gets round-trip times if there is only
- * one connection.
+ * Its input and output are those of ../client.c. RATE is the requests a second of an open loop, or 0
+ * for a closed one. RAWFILE gets the latencies of an open loop, or of a single connection.
  */
 #include "packet.h"
 #include "port.h"
@@ -14,7 +14,9 @@
 #include "conn.h"
 #include "upload.h"
 #include "flood.h"
+#include "backend.h"
 
+#include <math.h>
 #include <rte_cycles.h>
 
 enum {
@@ -44,6 +46,8 @@ static const struct workload workloads[] = {
 	{"connect", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .closes = CLIENT},
 	{"close", IPPROTO_TCP, ONE_ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .closes = SERVER},
 	{"flood", IPPROTO_TCP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST, .flooded = 1},
+	{"proxy", IPPROTO_TCP, PROXY_PORT, NULL, NULL, REQUEST, REQUEST},
+	{"proxy-connect", IPPROTO_TCP, PROXY_PORT, NULL, NULL, REQUEST, REQUEST, .closes = CLIENT},
 	{"udp", IPPROTO_UDP, ECHO_PORT, NULL, NULL, REQUEST, REQUEST},
 	{"download", IPPROTO_TCP, DOWNLOAD_PORT, pattern, pattern, REQUEST, DOWNLOAD},
 	{"large", IPPROTO_TCP, LARGE_PORT, pattern, pattern, REQUEST, LARGE},
@@ -58,7 +62,9 @@ static const struct workload workloads[] = {
 static unsigned conn_count, in_flight;
 static int has_server_mac;
 static uint64_t responses;
-static uint64_t now, second, idle_time, last_request; /* in cycles of the CPU */
+static uint64_t now, second, idle_time; /* in cycles of the CPU */
+static uint64_t mean_gap, next_due; /* of an open loop's requests, in cycles; 0 in a closed loop */
+static uint64_t due_times[MAX_CONNS]; /* of each connection's request; 0 if it is not recorded */
 static FILE *round_trips; /* null while they are not recorded */
 static const struct flood *flood; /* null while there is none */
 
@@ -93,8 +99,8 @@ static void finish_request(struct conn *c)
 	responses++;
 	in_flight--;
 	idle.ring[idle.tail++ % IDLE_RING] = c - conns;
-	if (round_trips) {
-		uint64_t ns = (rte_rdtsc() - last_request) * 1e9 / second;
+	if (round_trips && due_times[c - conns]) {
+		uint64_t ns = (rte_rdtsc() - due_times[c - conns]) * 1e9 / second;
 		fwrite_unlocked(&ns, sizeof ns, 1, round_trips);
 	}
 }
@@ -139,7 +145,14 @@ static struct conn *receive_frame(struct packet *p, int len)
 {
 	if (p->eth.type == htons(TYPE_ARP))
 		receive_arp((struct arp *)p);
-	if (p->eth.type != htons(TYPE_IPV4) || p->ip.protocol != work.protocol || p->src_port != htons(work.port))
+	if (p->eth.type != htons(TYPE_IPV4) || p->ip.protocol != work.protocol)
+		return NULL;
+	if (work.port == PROXY_PORT && p->dst_port == htons(ECHO_PORT)) {
+		verify(p, len);
+		serve_backend(p);
+		return NULL;
+	}
+	if (p->src_port != htons(work.port))
 		return NULL;
 	verify(p, len);
 	struct conn *c = conn_of(p);
@@ -206,17 +219,30 @@ static void send_flood(void)
 	}
 }
 
-/* step receives one burst, and starts requests until limit are in flight. */
+/*
+ * start_requests starts the requests that are due, until limit are in flight. In an open loop they
+ * are a Poisson process, and one that has to wait for a free connection is still timed from when
+ * it was due.
+ */
+static void start_requests(unsigned limit)
+{
+	for (; in_flight < limit && next_due <= now; in_flight++) {
+		__builtin_prefetch(idle_conn(idle.head + PREFETCH));
+		struct conn *c = idle_conn(idle.head++);
+		if (round_trips)
+			due_times[c - conns] = mean_gap ? next_due : rte_rdtsc();
+		if (mean_gap)
+			next_due += (uint64_t)(-log(1 - drand48()) * mean_gap);
+		start_request(c);
+	}
+}
+
+/* step receives one burst, and starts requests. */
 static void step(unsigned limit)
 {
 	unsigned sent_before = tx_head;
 	int received = receive_burst();
-	if (in_flight < limit)
-		last_request = rte_rdtsc();
-	for (; in_flight < limit; in_flight++) {
-		__builtin_prefetch(idle_conn(idle.head + PREFETCH));
-		start_request(idle_conn(idle.head++));
-	}
+	start_requests(limit);
 	if (flood)
 		send_flood();
 	flush();
@@ -285,15 +311,16 @@ static struct result count_responses(double seconds, unsigned limit)
 	return (struct result){responses, took / second, 1 - idle_time / took};
 }
 
-static struct result measure(double seconds, double warm, unsigned limit, FILE *raw)
+static struct result measure(double seconds, double warm, unsigned limit, double rate, FILE *raw)
 {
+	if (rate)
+		mean_gap = second / rate, next_due = rte_rdtsc();
 	run_for(warm, limit);
 	puts("begin");
-	round_trips = limit == 1 ? raw : NULL;
+	round_trips = limit == 1 || rate ? raw : NULL;
 	struct result r = count_responses(seconds, limit);
-	round_trips = NULL;
+	drain(); /* the slowest requests count too */
 	puts("end");
-	drain();
 	return r;
 }
 
@@ -319,8 +346,8 @@ static struct result measure_floods(double seconds, double warm, unsigned limit)
 
 int main(int argc, char **argv)
 {
-	if (argc != 8)
-		die("usage: generator SOCKET WORKLOAD ADDRESS SECONDS WARMUP RAWFILE CONNECTIONS");
+	if (argc != 9)
+		die("usage: generator SOCKET WORKLOAD ADDRESS SECONDS WARMUP RAWFILE CONNECTIONS RATE");
 	for (unsigned i = 0; i < RTE_DIM(workloads); i++)
 		if (!strcmp(argv[2], workloads[i].name))
 			work = workloads[i];
@@ -346,8 +373,8 @@ int main(int argc, char **argv)
 		open_all();
 	shuffle(); /* requests must not follow the order of the server's allocations */
 	unsigned limit = RTE_MIN(number, MAX_IN_FLIGHT);
-	double seconds = atof(argv[4]), warm = atof(argv[5]);
-	struct result r = work.flooded ? measure_floods(seconds, warm, limit) : measure(seconds, warm, limit, raw);
+	double seconds = atof(argv[4]), warm = atof(argv[5]), rate = atof(argv[8]);
+	struct result r = work.flooded ? measure_floods(seconds, warm, limit) : measure(seconds, warm, limit, rate, raw);
 	if (fclose(raw))
 		die("cannot write the round-trip times: %m");
 	printf("{\"count\":%.0f,\"seconds\":%.6f,\"busy\":%.3f}\n", r.count, r.seconds, r.busy);
