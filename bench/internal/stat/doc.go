@@ -19,7 +19,7 @@ type Spread struct {
 }
 
 // Quartiles returns the median and the quartiles of xs, interpolated between
-// neighbours (the seventh method of Hyndman and Fan). It does not change xs.
+// neighbors (the seventh method of Hyndman and Fan). It does not change xs.
 func Quartiles(xs []float64) Spread {
 	if len(xs) == 0 {
 		return Spread{}
