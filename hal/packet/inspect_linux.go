@@ -256,8 +256,8 @@ func bufferFact(own, unprivileged int) hal.Fact {
 	case own < receiveBuffer:
 		f.Problem = "bursts of long packets will be lost: " + bufferRemedy
 	case unprivileged < receiveBuffer:
-		f.Value += fmt.Sprintf(", but %d KiB without CAP_NET_ADMIN", unprivileged>>10)
-		f.Warning = "a service without CAP_NET_ADMIN will lose bursts of long packets: " + bufferRemedy
+		f.Value += fmt.Sprintf(", but %d KiB for a service that lacks CAP_NET_ADMIN", unprivileged>>10)
+		f.Warning = "such a service will lose bursts of long packets: " + bufferRemedy
 	}
 	return f
 }

@@ -123,7 +123,7 @@ func TestBufferFact(t *testing.T) {
 		problem, warning  bool
 	}{
 		{8 << 20, 8 << 20, "8192 KiB", false, false},
-		{8 << 20, 208 << 10, "8192 KiB, but 208 KiB without CAP_NET_ADMIN", false, true},
+		{8 << 20, 208 << 10, "8192 KiB, but 208 KiB for a service that lacks CAP_NET_ADMIN", false, true},
 		{208 << 10, 208 << 10, "208 KiB", true, false},
 	} {
 		f := bufferFact(c.own, c.unprivileged)

@@ -250,6 +250,14 @@ func TestProbe(t *testing.T) {
 	}
 }
 
+func TestNoWarningOfUDPGSOOnTheKernelsAddresses(t *testing.T) {
+	c := Config{sharesAddr: true}
+	c.udpGSO.Release = "7.0.0-14-generic"
+	if _, warning := c.applyUDPGSO(hal.USO); warning != "" {
+		t.Errorf("the host sends no datagrams, but warns: %s", warning)
+	}
+}
+
 func TestUDPGSORule(t *testing.T) {
 	ours, _ := cable(t)
 	netiftest.UDPGSORule(t, ours, "packet:veth0", afpacket.Offloads(), func(s hal.Spec, release string) (hal.Device, []hal.Fact, error) {

@@ -239,10 +239,20 @@ func init() {
 	})
 }
 
+// applyUDPGSO is like [udpgso.Rule.Apply]. On the kernel's addresses there is nothing to warn of,
+// because the kernel sends all datagrams.
+func (c Config) applyUDPGSO(supported hal.Offload) (offered hal.Offload, warning string) {
+	offered, warning = c.udpGSO.Apply(supported, c.NoUDPGSO)
+	if c.sharesAddr {
+		return offered, ""
+	}
+	return offered, warning
+}
+
 // facts implements [hal.Driver.Inspect].
 func (c Config) facts() ([]hal.Fact, error) {
 	facts, err := inspect(c)
-	if _, warning := c.udpGSO.Apply(hal.USO, c.NoUDPGSO); err == nil && warning != "" {
+	if _, warning := c.applyUDPGSO(hal.USO); err == nil && warning != "" {
 		facts = append(facts, hal.Fact{Name: "UDP GSO", Value: "off", Warning: warning})
 	}
 	return facts, err

@@ -31,7 +31,7 @@ func TestInterfaceGone(t *testing.T) {
 				}
 				s.log.closed.Wait()
 				log := s.log.String()
-				optional := strings.Count(log, "waiting: ") + strings.Count(log, "without GSO")
+				optional := strings.Count(log, "waiting: ") + strings.Count(log, "without GSO") + strings.Count(log, "UDP GSO is off")
 				if err := s.cmd.Wait(); err == nil || strings.Count(log, "\n")-optional != 2 { // ready, and why it ended
 					t.Errorf("it ended with %v and:\n%s", err, log)
 				}
