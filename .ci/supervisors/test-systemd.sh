@@ -39,6 +39,12 @@ test_systemd() {
 	await get "$url"
 	stop_unit 'the unit'
 
+	on_node "sed -i 's/packet:eth0/afxdp:eth0?force/' /etc/systemd/system/web-server.service
+		systemctl daemon-reload; systemctl start web-server"
+	await on_node 'systemctl show web-server -P NRestarts | grep -vx 0'
+	on_node 'systemctl stop web-server; journalctl --sync'
+	check 'without the drop-in, the log names what AF_XDP needs' '*CAP_BPF*' "$(on_node 'journalctl -o cat -u web-server')"
+
 	line=$(guide 'A dedicated NIC or address' 1 ini)
 	on_node "sed -i '0,/^Environment=.*/s||$line|' /etc/systemd/system/web-server.service
 		systemctl daemon-reload; systemctl start web-server"
