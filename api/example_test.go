@@ -59,7 +59,7 @@ func Example() {
 // serveEcho serves any number of connections on one goroutine.
 func serveEcho(ctx context.Context, lib *api.LibOS, ln api.QD) error {
 	// Keep 64 accepts pending, so that a busy server can admit many new clients at once. With only
-	// one, each new client would have to wait for the loop to serve all busy connections again.
+	// one, the loop would admit a single new client per pass over all the busy connections.
 	for range 64 {
 		lib.Accept(ln)
 	}

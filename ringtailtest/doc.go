@@ -73,8 +73,8 @@
 //
 // That command can also search for races. With -sim.all, it runs each test under a simulator that
 // interrupts your goroutines, at different points for each seed. Add -sim.realism=4 for the most
-// thorough search, and -sim.runs to set the number of seeds. On the command line, put the package
-// to test before -sim.runs. This command tests the current directory:
+// thorough search, and -sim.runs to set the number of seeds. Order matters: -sim.runs must follow
+// the package path, which is "." in this command:
 //
 //	ringtail sim test -sim.all -sim.realism=4 . -sim.runs=100
 //

@@ -41,8 +41,8 @@
 // crashes, and starts again when the host restarts.
 //
 // You can even test code that uses packages net and os directly, such as etcd. For a server, use
-// [Main] to turn it into a Program. For a client, call it inside [Host.Do]. Both Main and Do
-// require "ringtail sim test".
+// [Main] to turn it into a Program. Run client code inside [Host.Do]. Both Main and Do require
+// "ringtail sim test".
 //
 // # Finding a bug
 //

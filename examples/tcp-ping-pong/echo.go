@@ -29,7 +29,7 @@ func serve(ctx context.Context, lib *api.LibOS, addr netip.AddrPort, ready func(
 		return err
 	}
 	// Keep 64 accepts pending, so that a busy server can admit many new clients at once. With only
-	// one, each new client would have to wait for the loop to serve all busy connections again.
+	// one, the loop would admit a single new client per pass over all the busy connections.
 	for range 64 {
 		lib.Accept(ln)
 	}
