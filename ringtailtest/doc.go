@@ -73,8 +73,8 @@
 //
 // That command can also search for races. With -sim.all, it runs each test under a simulator that
 // interrupts your goroutines, at different points for each seed. Add -sim.realism=4 for the most
-// thorough search, and -sim.runs to set the number of seeds. Order matters: -sim.runs must follow
-// the package path, which is "." in this command:
+// thorough search, and -sim.runs to set the number of seeds. Put -sim.all and -sim.realism before
+// the package path, and -sim.runs after it:
 //
 //	ringtail sim test -sim.all -sim.realism=4 . -sim.runs=100
 //
