@@ -89,7 +89,11 @@ func (i *iface) noticeHolder(source netip.Addr, mac hal.MAC) {
 
 // ReadyExceptCarrier is like Ready, but waits neither for a NIC's carrier nor for the checks that
 // follow the carrier. Any goroutine may call it.
-func (m *Manager) ReadyExceptCarrier() <-chan struct{} { return m.readiness.doneExceptCarrier }
+func (m *Manager) ReadyExceptCarrier() <-chan struct{} {
+	m.readiness.mu.Lock()
+	defer m.readiness.mu.Unlock()
+	return m.readiness.doneExceptCarrier
+}
 
 // lacksOnlyCarrier reports whether all pending requirements are due to a late carrier. The caller
 // holds r.mu.

@@ -1,8 +1,6 @@
 package netconf
 
 import (
-	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
@@ -38,7 +36,7 @@ func (n ndp) OnDuplicateAddressDetectionResult(id tcpip.NICID, at tcpip.Address,
 	}
 	a := gv.IP(at)
 	need := requirement{nic: id, kind: needAddress, addr: a}
-	auto := !slices.ContainsFunc(i.cfg.Addrs, func(p netip.Prefix) bool { return p.Addr() == a })
+	auto := !i.isStatic(a)
 	switch {
 	case auto && a.IsLinkLocalUnicast():
 		need = requirement{nic: id, kind: needLinkLocal}

@@ -28,7 +28,6 @@ var allRouters = netip.MustParseAddr("ff02::2")
 // An advertiser sends the router advertisements of an interface.
 type advertiser struct {
 	i     *iface
-	addrs []netip.Addr // the addresses whose /64 is advertised; the first is the DNS server
 	timer *timers.Timer
 }
 
@@ -39,18 +38,10 @@ func (m *Manager) Advertise() (stop func(), err error) {
 	if m.closed {
 		return nil, net.ErrClosed
 	}
-	a := new(advertiser)
-	if len(m.interfaces) > 0 {
-		a.i = m.interfaces[0]
-		for _, p := range a.i.cfg.Addrs {
-			if p.Bits() == 64 && p.Addr().IsGlobalUnicast() {
-				a.addrs = append(a.addrs, p.Addr())
-			}
-		}
-	}
-	if len(a.addrs) == 0 {
+	if len(m.interfaces) == 0 || len(m.interfaces[0].advertisedAddrs()) == 0 {
 		return nil, errors.New("no prefix to advertise: give the host an IPv6 address with a prefix of 64 bits, such as fd00::2/64")
 	}
+	a := &advertiser{i: m.interfaces[0]}
 	if a.i.isRouter() {
 		return nil, errors.New("the host advertises already")
 	}
@@ -62,6 +53,16 @@ func (m *Manager) Advertise() (stop func(), err error) {
 	a.timer = m.clock.AfterFunc(0, a.tick)
 	a.i.advertiser = a
 	return a.stop, nil
+}
+
+// advertisedAddrs returns the addresses whose /64 a router advertises. The first is the DNS server.
+func (i *iface) advertisedAddrs() (addrs []netip.Addr) {
+	for _, p := range i.cfg.Addrs {
+		if p.Bits() == 64 && p.Addr().IsGlobalUnicast() {
+			addrs = append(addrs, p.Addr())
+		}
+	}
+	return addrs
 }
 
 // isRouter reports whether the host advertises itself as a router. Its neighbor advertisements
@@ -111,7 +112,11 @@ func (a *advertiser) body() []byte {
 	b = append(b, optionMTU, 1, 0, 0)
 	b = binary.BigEndian.AppendUint32(b, a.i.bridge.MTU())
 
-	for _, addr := range a.addrs {
+	addrs := a.i.advertisedAddrs()
+	if len(addrs) == 0 { // SetAddrs has removed them
+		return b
+	}
+	for _, addr := range addrs {
 		const onLink, autonomous = 0x80, 0x40
 		b = append(b, optionPrefix, 4, 64, onLink|autonomous)
 		b = binary.BigEndian.AppendUint32(b, seconds) // the valid lifetime
@@ -122,7 +127,7 @@ func (a *advertiser) body() []byte {
 
 	b = append(b, optionNameServers, 3, 0, 0)
 	b = binary.BigEndian.AppendUint32(b, seconds)
-	return append(b, a.addrs[0].AsSlice()...)
+	return append(b, addrs[0].AsSlice()...)
 }
 
 // isSolicitation reports whether a packet is a router solicitation from this link (RFC 4861,
