@@ -48,6 +48,23 @@ func (c *Config) validateKernelAddrs() error {
 	return nil
 }
 
+// openHALOrSubstitute is openHAL, unless the spec's device would bypass the machine's firewall
+// without the operator's consent. Then it changes c.HAL to a spec whose device doesn't.
+func (c *Config) openHALOrSubstitute() (hal.Device, error) {
+	spec, _ := hal.ParseSpec(c.HAL) // validateSpec has checked it
+	substitute, ok := sharedaddr.Substitute(spec)
+	if !ok {
+		return c.openHAL()
+	}
+	c.HAL = substitute
+	dev, err := c.openHAL()
+	if err != nil {
+		return nil, fmt.Errorf("%w (%s)", err, sharedaddr.Substitution)
+	}
+	c.warn(sharedaddr.Substitution)
+	return dev, nil
+}
+
 // checkKernelList rejects --kernel on a host that has no sockets of the kernel. Such a host would
 // serve the listed ports itself, outside the firewall on which the operator relies.
 func (c *Config) checkKernelList() error {

@@ -30,8 +30,8 @@
 // descriptor, and counts towards the host's limits until it is closed. A listener on one IPv4
 // address provides such descriptors only if its network is "tcp4".
 //
-// A UDP socket with a port has a descriptor on packet:, but not on afxdp:. The host's UDP counters
-// include the calls on that descriptor, but not the calls on its duplicates.
+// A UDP socket with a port has a descriptor on packet:, but not on afxdp:IF?ignore-firewall. The
+// host's UDP counters include the calls on that descriptor, but not the calls on its duplicates.
 //
 // A port of RINGTAIL_KERNEL does not apply to dials. A multicast group matches only a prefix of groups,
 // such as 224.0.0.0/4.

@@ -79,6 +79,5 @@ test_kubernetes() {
 	check 'both pods have an XDP program' 2 "$(xdp_programs)"
 	check_log 'the Deployment on AF_XDP' "$(kubectl logs -l app=web-server --tail=-1)"
 	check_rolling_update 'a rolling update on AF_XDP' "$url" restart_pods
-	check_pod_obeys_rule 'a pod on AF_XDP' "INPUT -s $GATEWAY" 'the kernel has an nftables rule'
 	kubectl delete deployment web-server --cascade=foreground --timeout "${PATIENCE}s" >/dev/null
 }

@@ -18,7 +18,7 @@ check_obeys_rule() {
 	check_host_obeys "$1" "http://$NODE/" on_node "iptables -A $2 -j DROP"
 	id=$(property InvocationID)
 	on_node "iptables -D $2 -j DROP; systemctl stop web-server; journalctl --sync"
-	check "$1 logs why the kernel serves" "*$3*" "$(on_node "journalctl -o cat _SYSTEMD_INVOCATION_ID=$id")"
+	check "$1 logs the reason" "*$3*" "$(on_node "journalctl -o cat _SYSTEMD_INVOCATION_ID=$id")"
 }
 
 test_systemd() {
@@ -44,7 +44,8 @@ test_systemd() {
 	check_host_serves 'the unit on AF_XDP' "$url"
 	check 'eth0 has an XDP program' 1 "$(xdp_programs)"
 	stop_unit 'the unit on AF_XDP'
-	check_obeys_rule 'the unit on AF_XDP' "INPUT -s $GATEWAY" 'the kernel has an nftables rule'
+	on_node "sed -i 's/&ignore-firewall//' /etc/systemd/system/web-server.service.d/afxdp.conf; systemctl daemon-reload"
+	check_obeys_rule 'the unit on afxdp: without ignore-firewall' "INPUT -s $GATEWAY" 'opens packet: instead of afxdp:'
 
 	on_node 'rm -r /etc/systemd/system/web-server.service.d; systemctl daemon-reload'
 	check_obeys_rule 'the unit' "OUTPUT -d $GATEWAY" 'an output rule'
@@ -52,7 +53,7 @@ test_systemd() {
 	await get "$url"
 	stop_unit 'the unit'
 
-	on_node "sed -i 's/packet:eth0/afxdp:eth0?force/' /etc/systemd/system/web-server.service
+	on_node "sed -i 's/packet:eth0/afxdp:eth0?force\&ignore-firewall/' /etc/systemd/system/web-server.service
 		systemctl daemon-reload; systemctl start web-server"
 	await on_node 'systemctl show web-server -P NRestarts | grep -vx 0'
 	on_node 'systemctl stop web-server; journalctl --sync'

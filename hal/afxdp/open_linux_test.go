@@ -25,7 +25,7 @@ func TestOpenWithoutDescriptors(t *testing.T) {
 		return
 	}
 	c := variant{queues: 2}.cable(t)
-	const keys = "?addr=kernel&frames=256&gso=on"
+	const keys = "?addr=kernel&ignore-firewall&frames=256&gso=on"
 	// The ebpf library probes the kernel only once in a process.
 	c.open(t, keys).Close()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a finalizer would hide a leak

@@ -82,7 +82,7 @@ type world map[role]*actor.Client
 
 func newWorld(t *testing.T, s setup, program string) world {
 	m := newMachine(t, s.mode)
-	m.hal = s.driver + ":rt0"
+	m.hal = s.mode.spec(s.driver)
 	// The kernel would send only a few ICMP errors per second to all concurrent sequences.
 	m.client.Run("sysctl", "net.ipv4.icmp_ratemask=0", "net.ipv6.icmp.ratemask=")
 	subjectCommand := m.command("setpriv", "--bounding-set="+s.capabilities, program)

@@ -60,6 +60,14 @@ func newMachine(t *testing.T, m mode) *machine {
 	return &machine{link: l, mode: m, second: second, nameServer: "127.0.0.53"}
 }
 
+// spec returns the spec with which a host in this mode uses a driver, and no substitute.
+func (m mode) spec(driver string) string {
+	if m == kernelAddrs && driver == "afxdp" {
+		return "afxdp:rt0?ignore-firewall"
+	}
+	return driver + ":rt0"
+}
+
 func eachMode(t *testing.T, test func(*machine)) {
 	for _, m := range []mode{control, kernelAddrs, ownAddrs} {
 		t.Run(string(m), func(t *testing.T) {
@@ -239,7 +247,7 @@ func TestKernelAddrsCountUDP(t *testing.T) {
 			testenv.Need(t, driver, netlab.Available())
 			m := newMachine(t, kernelAddrs)
 			debugSocket := filepath.Join(t.TempDir(), "debug")
-			variables := []string{"RINGTAIL_HAL=" + driver + ":rt0", "RINGTAIL_DEBUG=unix:" + debugSocket}
+			variables := []string{"RINGTAIL_HAL=" + kernelAddrs.spec(driver), "RINGTAIL_DEBUG=unix:" + debugSocket}
 			d := converse(t, m.command(program), variables...)
 			d.expect("listen udp :80", owner)
 			m.echo(m.client, "udp", hostIPs[0], "80")

@@ -93,7 +93,7 @@ func TestKernelEnforcesRestrictions(t *testing.T) {
 				t.Parallel()
 				testenv.Need(t, test.driver, netlab.Available())
 				m := newMachine(t, kernelAddrs)
-				d := converse(t, m.command(program), "RINGTAIL_HAL="+test.driver+":rt0")
+				d := converse(t, m.command(program), "RINGTAIL_HAL="+m.mode.spec(test.driver))
 				d.expect("listen tcp :80", "host")
 				if when == "before" {
 					d.expect("listen "+test.network+" :179 "+test.options, "host")
@@ -185,7 +185,7 @@ func TestKernelFiltersTheSendersOfAGroup(t *testing.T) {
 	testenv.Need(t, "afxdp", netlab.Available())
 	m := newMachine(t, kernelAddrs)
 	m.client.Run("ip", "addr", "add", "10.77.0.9/24", "dev", "peer0")
-	d := converse(t, m.command(sockets(t)), "RINGTAIL_HAL=afxdp:rt0")
+	d := converse(t, m.command(sockets(t)), "RINGTAIL_HAL="+m.mode.spec("afxdp"))
 	d.expect("listen udp4 :80", "host")
 	d.expect("join 239.1.2.3 rt0", "ok")
 	d.expect("set block=1", "ok")

@@ -15,9 +15,9 @@ type conn struct {
 	out, in  []byte
 }
 
-// newConn opens the socket for a protocol, such as NETLINK_ROUTE, in the namespace of the calling thread.
-func newConn(protocol int) (*conn, error) {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, protocol)
+// newConn opens a socket of rtnetlink in the namespace of the calling thread.
+func newConn() (*conn, error) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func TestUnfixedKernel(t *testing.T) {
 		t.Run("UDP", func(t *testing.T) { testUDPClients(t, p) })
 		return
 	}
-	for driver, spec := range map[string]string{"packet": "packet:eth0", "afxdp": "afxdp:eth0?force"} {
+	for driver, spec := range map[string]string{"packet": "packet:eth0", "afxdp": "afxdp:eth0?force&ignore-firewall"} {
 		t.Run(driver, func(t *testing.T) {
 			t.Parallel()
 			testenv.Need(t, driver, netlab.Available())

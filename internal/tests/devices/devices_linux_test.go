@@ -32,7 +32,7 @@ func TestRealDevices(t *testing.T) {
 		{"kernel", "tap", ringtail.Config{HAL: "kernel:"}},
 		{"tap", "tap", ringtail.Config{HAL: "tap:far?netns=" + filepath.Base(peer), Addrs: programAddrs, NoAddressCheck: true}},
 		{"afxdp", "afxdp", ringtail.Config{HAL: "afxdp:near", Addrs: programAddrs, NoAddressCheck: true}},
-		{"afxdp-kernel", "afxdp", ringtail.Config{HAL: "afxdp:near", KernelAddrs: true, Cores: 1}},
+		{"afxdp-kernel", "afxdp", ringtail.Config{HAL: "afxdp:near?ignore-firewall", KernelAddrs: true, Cores: 1}},
 		{"packet-kernel", "packet", ringtail.Config{HAL: "packet:near", KernelAddrs: true, Cores: 1}},
 	} {
 		t.Run(device.name, func(t *testing.T) {

@@ -18,9 +18,9 @@ func TestDriversWarnOfUnfixedKernel(t *testing.T) {
 	for spec, want := range map[string]bool{
 		"":                                   true,
 		"packet:" + s.iface + "?addr=kernel": true,
-		"afxdp:" + s.iface + "?addr=kernel":  true,
-		"packet:" + s.iface:                  false,
-		"afxdp:" + s.iface:                   false,
+		"afxdp:" + s.iface + "?addr=kernel&ignore-firewall": true,
+		"packet:" + s.iface: false,
+		"afxdp:" + s.iface:  false,
 	} {
 		command := append([]string{binary}, strings.Fields("drivers "+spec)...)
 		if out := s.own.Run(command[0], command[1:]...); strings.Contains(out, kernelbug.Cause) {

@@ -18,6 +18,8 @@ func TestKernelAddrsRefuses(t *testing.T) {
 		{"--addr 10.0.0.1/24 --hal packet:rt0?addr=kernel", "remove the other addresses"},
 		{"--addr kernel --hal packet:rt0 --gateway 10.0.0.1", "--gateway"},
 		{"--addr kernel --hal packet:rt0?netns=other", "remove the key netns"},
+		{"--addr kernel --hal afxdp:rt0?netns=other", "remove the key netns"},
+		{"--addr kernel --hal afxdp:missing0", "opens packet: instead of afxdp:"},
 	} {
 		var c ringtail.Config
 		fs := flag.NewFlagSet("", flag.ContinueOnError)

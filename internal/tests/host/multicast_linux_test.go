@@ -26,7 +26,7 @@ func TestMulticastOnEveryDevice(t *testing.T) {
 		{"packet", "--hal packet:s0 --addr fd99::3/64", "fd99::3"},
 		{"packet", "--hal packet:s0 --addr kernel", "10.99.0.2"},
 		{"afxdp", "--hal afxdp:s0 --addr 10.99.0.3/24", "10.99.0.3"},
-		{"afxdp", "--hal afxdp:s0 --addr kernel", "10.99.0.2"},
+		{"afxdp", "--hal afxdp:s0?ignore-firewall --addr kernel", "10.99.0.2"},
 	} {
 		t.Run(test.flags, func(t *testing.T) {
 			t.Parallel()

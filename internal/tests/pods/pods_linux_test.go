@@ -37,8 +37,9 @@ type device struct{ name, spec, capabilities string }
 var (
 	packet        = device{"packet", "packet:eth0", "+net_raw,+net_bind_service"}
 	packetWithKey = device{"ignore-conntrack", "packet:eth0?ignore-conntrack", packet.capabilities}
-	afxdp         = device{"afxdp", "afxdp:eth0?force", "+net_raw,+net_bind_service,+net_admin,+bpf,+ipc_lock"}
-	afxdpWithKey  = device{"ignore-firewall", afxdp.spec + "&ignore-firewall", afxdp.capabilities}
+	afxdp         = device{"afxdp", "afxdp:eth0?force&ignore-firewall", "+net_raw,+net_bind_service,+net_admin,+bpf,+ipc_lock"}
+
+	afxdpWithoutKey = device{"afxdp without its key", "afxdp:eth0?force", afxdp.capabilities} // opens packet:
 )
 
 func TestPods(t *testing.T) {

@@ -78,7 +78,7 @@ func (p *pod) open(driver string) hal.Device {
 	p.t.Helper()
 	spec := driver + ":eth0?addr=kernel&queues=2&netns=" + p.ns.Name()
 	if driver == "afxdp" {
-		spec += "&force"
+		spec += "&force&ignore-firewall"
 	}
 	dev, err := hal.Open(spec)
 	testenv.Need(p.t, driver, err)
