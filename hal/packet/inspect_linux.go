@@ -13,6 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
 	"github.com/ringtail-net/ringtail/internal/base/conntrack"
 )
 
@@ -33,7 +34,7 @@ func inspect(c Config) (facts []hal.Fact, err error) {
 			facts = append(facts, check())
 		}
 		if c.sharesAddr {
-			facts = append(facts, i.tracking(), netif.ReuseportFact())
+			facts = append(facts, i.tracking(), marksFact(), netif.ReuseportFact())
 		}
 		return nil
 	})
@@ -81,6 +82,18 @@ func (i *inspection) tracking() hal.Fact {
 		f.Value = "ignored: " + err.Error()
 	default:
 		f.Value = "the kernel will serve all clients instead of the host: " + err.Error()
+	}
+	return f
+}
+
+// marksFact reports whether the kernel routes by marks. Like tracking, that only costs speed.
+func marksFact() hal.Fact {
+	f := hal.Fact{Name: "routing by fwmark", Value: "off"}
+	switch isOn, err := netwatch.RoutesByMark(); {
+	case err != nil:
+		f.Value = "not known: " + err.Error()
+	case isOn:
+		f.Value = "the kernel will serve all clients instead of the host: ip rule lists a rule with fwmark"
 	}
 	return f
 }

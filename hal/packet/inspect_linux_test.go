@@ -76,6 +76,8 @@ func TestInspect(t *testing.T) {
 		{"true", "packet:veth0?ring", "GRO packets", "196608", "leave out ring=on"},
 		{"true", "packet:veth0?ring", "receive buffer", "ring", ""},
 		{"true", "packet:veth0?addr=kernel", "conntrack", "off", ""},
+		{"true", "packet:veth0?addr=kernel", "routing by fwmark", "off", ""},
+		{"ip rule add fwmark 1 table 1", "packet:veth0?addr=kernel", "routing by fwmark", "the kernel will serve", ""},
 		{"true", "packet:veth0?addr=kernel", "the kernel's addresses", "the host shares them", ""},
 		{"true", "packet:veth0", "the kernel's addresses", "the host needs a different address", ""},
 		{"ip link add br0 type bridge && ip link set veth0 master br0", "packet:veth0", "bridge or bond", "br0, a bridge", "packet:br0"},

@@ -3,6 +3,7 @@ package build
 import (
 	"net"
 	"net/netip"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -102,7 +103,8 @@ func TestKernelEnforcesRestrictions(t *testing.T) {
 					d.expect("set "+test.options, "ok")
 				}
 				test.check(m)
-				if when == "before" || test.network == "udp" {
+				routesByMark := strings.HasPrefix(test.options, "mark=") // its rule gives all ports to the kernel
+				if when == "before" && !routesByMark || test.network == "udp" {
 					d.expectHostServes(m, "81")
 				}
 			})

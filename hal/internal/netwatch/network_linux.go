@@ -28,8 +28,12 @@ func readNetwork(c *conn, index int, mtu6 ipv6MTU) (*sharedaddr.Network, error) 
 		return nil, fmt.Errorf("neighbors: %w", err)
 	}
 	slices.SortFunc(neighbors, func(a, b sharedaddr.Neighbor) int { return a.Addr.Compare(b.Addr) })
+	routesByMark, err := hasMarkRule(c)
+	if err != nil {
+		return nil, fmt.Errorf("routing rules: %w", err)
+	}
 
-	b := networkBuilder{index: index, network: &sharedaddr.Network{Neighbors: neighbors}}
+	b := networkBuilder{index: index, network: &sharedaddr.Network{Neighbors: neighbors, RoutesByMark: routesByMark}}
 	if slices.ContainsFunc(addrs, func(a kernelAddr) bool { return a.index == index && a.prefix.Addr().Is6() }) {
 		// A link that is down may keep its addresses but not its routes, and then has no clients.
 		if _, err := mtu6.read(); err != nil && c.isRunning(index) {

@@ -121,3 +121,32 @@ func TestNetworkWatch(t *testing.T) {
 		t.Errorf("a follower had %d calls before stop, and %d in all", before, stoppedCalls.Load())
 	}
 }
+
+func TestRoutesByMark(t *testing.T) {
+	for rule, want := range map[string]bool{
+		"-4 rule add fwmark 1 table 1":       true,
+		"-6 rule add fwmark 1 blackhole":     true,
+		"-4 rule add not fwmark 1 table 1":   true,
+		"-4 rule add fwmark 0/0xff table 1":  true,
+		"-4 rule add fwmark 0/0 table 1":     false, // it matches every packet
+		"-4 rule add from 10.0.0.2 lookup 1": false,
+	} {
+		t.Run(rule, func(t *testing.T) {
+			m := newMachine(t)
+			m.ns.Run("ip", strings.Fields(rule)...)
+			if got := m.watch(false).current.Load().RoutesByMark; got != want {
+				t.Errorf("got %v, want %v", got, want)
+			}
+		})
+	}
+}
+
+func TestWatchFollowsRulesForMarks(t *testing.T) {
+	m := newMachine(t)
+	var routesByMark atomic.Bool
+	m.watch(false).Follow(func(n *sharedaddr.Network) { routesByMark.Store(n.RoutesByMark) })
+	m.ip("rule add fwmark 1 table 1")
+	testenv.WaitUntil(t, "the watch sees the rule", routesByMark.Load)
+	m.ip("rule del fwmark 1 table 1")
+	testenv.WaitUntil(t, "the watch sees its removal", func() bool { return !routesByMark.Load() })
+}

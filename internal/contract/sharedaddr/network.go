@@ -14,6 +14,9 @@ type Network struct {
 
 	// Deprecated lists those of Addrs that the kernel does not choose as the source of a packet.
 	Deprecated []netip.Addr
+	// RoutesByMark is true if a routing rule looks at a packet's mark (fwmark). Only the firewall
+	// knows which mark a client's packets would get, so [Routes] may then be wrong about any client.
+	RoutesByMark bool
 	// Problems describes each part of the configuration that a host cannot follow, for the log.
 	Problems []string
 }
