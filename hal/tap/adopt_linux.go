@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 )
 
 // adopt opens a device on inherited descriptors. Their flags are always known; the
@@ -42,7 +43,7 @@ func adopt(c Config) (hal.Device, error) {
 
 // checkFD checks that a descriptor is a TAP, and the same one as the first.
 func (o *opening) checkFD(fd int, first bool) error {
-	name, flags, err := describe(fd)
+	name, flags, err := tuntap.Describe(fd)
 	switch {
 	case err == unix.EBADFD:
 		return fmt.Errorf("fd=%d is %s before TUNSETIFF: attach it to an interface first: %w", fd, clone, err)
@@ -77,19 +78,19 @@ func (o *opening) checkFD(fd int, first bool) error {
 // may not expect GSO packets. They stay on if other programs are known to have queues of it.
 // Without the header readFraming turns off the offloads that an earlier program may have left.
 func (o *opening) readFraming() (err error) {
-	o.format.ifname = o.Name
+	o.format.Name = o.Name
 	if !o.Plain {
-		o.format.header, err = headerLen(o.FDs[0])
+		o.format.Header, err = tuntap.HeaderLen(o.FDs[0])
 	}
 	if err == nil {
-		o.rxOffloads, err = setOffloads(o.FDs[0], !o.Plain)
-		o.format.offload = o.rxOffloads
+		o.rxOffloads, err = tuntap.SetOffloads(o.FDs[0], !o.Plain)
+		o.format.Offloads = o.rxOffloads
 	}
 	if err != nil {
 		return fmt.Errorf("fd=%d, interface %s: offloads: %w", o.FDs[0], o.Name, err)
 	}
 	if o.Persist && !o.shared {
-		o.undo = append(o.undo, func() { _, _ = setOffloads(o.FDs[0], false) })
+		o.undo = append(o.undo, func() { _, _ = tuntap.SetOffloads(o.FDs[0], false) })
 	}
 	return nil
 }
@@ -97,8 +98,8 @@ func (o *opening) readFraming() (err error) {
 // findAdopted looks up the interface, if it is in our namespace, and chooses the MAC address
 // of our end.
 func (o *opening) findAdopted() error {
-	if o.format.mtu = o.MTU; o.MTU == 0 {
-		o.format.mtu = defaultMTU
+	if o.format.MTU = o.MTU; o.MTU == 0 {
+		o.format.MTU = defaultMTU
 	}
 	if err := o.address(o.kernel[:]); err != nil {
 		return err
@@ -117,7 +118,7 @@ func (o *opening) findAdopted() error {
 		nl.Close()
 		return err
 	}
-	o.format.mtu = o.link.MTU
+	o.format.MTU = o.link.MTU
 	o.shared = o.link.Queues+o.link.DisabledQueues > len(o.FDs)
 	return nil
 }

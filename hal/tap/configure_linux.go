@@ -6,7 +6,7 @@ import "github.com/ringtail-net/ringtail/hal/internal/netif"
 // has created, or that gets addresses. Close undoes these changes if the interface
 // existed before.
 func (o *opening) configure() error {
-	o.format.mtu = o.link.MTU
+	o.format.MTU = o.link.MTU
 	for _, p := range o.Hosts {
 		if err := o.change(netif.AddHost(o.nl, o.link, p)); err != nil {
 			return err

@@ -14,7 +14,7 @@ func newBlockingDevice(name string, rw io.ReadWriteCloser, mac hal.MAC, mtu int)
 	size := hal.EthernetHeaderLen + mtu + 4 + 1 // with a VLAN tag, and one byte more: a full buffer means a packet that was cut
 	d := blocking.NewDevice(
 		hal.Info{Driver: "tap", Name: name, Mode: "plain", MAC: mac, MTU: mtu},
-		blocking.Config{Name: "tap: interface " + name, Buffer: size, Batch: 1}, rw, txNoMemoryName)
+		blocking.Config{Name: "tap: interface " + name, Buffer: size, Batch: 1}, rw, "tx-no-memory")
 	buf, frames := make([]byte, size), make([][]byte, 1)
 	go d.Fill(func() ([][]byte, error) {
 		n, err := rw.Read(buf)

@@ -1,6 +1,7 @@
 package tap
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 
@@ -8,26 +9,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 )
-
-// readSize is longer than every packet of the kernel: 64 KiB with an IPv6 header and a
-// VLAN tag, and one byte more, so that a full buffer means a packet that was cut.
-const readSize = devqueue.GSOMax + 40 + 4 + 1
-
-// A queue is one descriptor for both directions.
-type queue struct {
-	rx rxQueue
-	tx txQueue
-}
 
 // device is an open TAP.
 type device struct {
-	format
+	format     tuntap.Format
 	mac        hal.MAC
 	rxOffloads hal.Offload
-	queues     []*queue
+	queues     []*tuntap.Queue
 	steered    bool   // see Config.Steer
 	warning    string // see hal.Info.Warning
 	index      int    // of the interface; 0: not known
@@ -47,8 +38,8 @@ type device struct {
 func newDevice(o *opening) *device {
 	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, socket: -1, nl: o.nl, undo: o.undo, usable: len(o.FDs) > 0}
 	d.reach.Done = len(o.FDs) > 0
-	offloads, warning := o.udpGSO.Apply(d.offload, o.NoUDPGSO)
-	d.offload, d.warning = offloads, netif.JoinWarnings(o.warning, warning)
+	offloads, warning := o.udpGSO.Apply(d.format.Offloads, o.NoUDPGSO)
+	d.format.Driver, d.format.Offloads, d.warning = "tap", offloads, netif.JoinWarnings(o.warning, warning)
 	if o.link != nil {
 		d.index = o.link.Index
 		if fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0); err == nil {
@@ -58,21 +49,8 @@ func newDevice(o *opening) *device {
 			d.base = s.TxDropped
 		}
 	}
-	rxSize, rxLoans := d.maxPacket()+4+1, devqueue.PacketLoans
-	if d.header > 0 {
-		d.gsoMax = devqueue.GSOMax
-		rxSize, rxLoans = d.header+readSize, devqueue.GSOLoans
-	}
 	for _, fd := range o.fds {
-		q := &queue{
-			rx: rxQueue{format: &d.format, pool: devqueue.Pool{Size: rxSize, Limit: rxLoans}},
-			tx: txQueue{format: &d.format, TxQueue: devqueue.NewTxQueue(devqueue.TxConfig{
-				Driver: "tap", Header: d.header, MaxPacket: d.maxPacket(), GSOMax: d.gsoMax, Offloads: d.offload,
-			})},
-		}
-		q.rx.Open(fd)
-		q.tx.Open(fd)
-		d.queues = append(d.queues, q)
+		d.queues = append(d.queues, tuntap.NewQueue(fd, d.format))
 	}
 	return d
 }
@@ -81,17 +59,14 @@ func (d *device) Info() hal.Info {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	link, mtu := d.linkState()
-	i := hal.Info{
-		Driver: "tap", Name: d.ifname, Mode: "plain", MAC: d.mac, MTU: min(mtu, d.mtu),
-		Queues: len(d.queues), Link: link, Warning: netif.JoinWarnings(d.warning, d.reach.Warning),
-		Loans: devqueue.PacketLoans, Headroom: devqueue.Headroom, MaxChain: 1,
-	}
-	if d.header > 0 {
-		i.Mode, i.Loans = "vnet", devqueue.GSOLoans
-		i.GSOMax, i.TxOffloads, i.RxOffloads = d.gsoMax, d.offload, d.rxOffloads
+	i := d.format.Info()
+	i.MAC, i.MTU, i.Queues, i.Link = d.mac, min(mtu, i.MTU), len(d.queues), link
+	i.Warning = netif.JoinWarnings(d.warning, d.reach.Warning)
+	if d.format.Header > 0 {
+		i.RxOffloads = d.rxOffloads
 	} else {
 		// Only the buffers for GSO packets have room for a packet of any MTU.
-		i.Warning = netif.JoinWarnings(netif.GrownMTUWarning(d.ifname, d.mtu, mtu), i.Warning)
+		i.Warning = netif.JoinWarnings(netif.GrownMTUWarning(d.format.Name, d.format.MTU, mtu), i.Warning)
 	}
 	return i
 }
@@ -100,14 +75,14 @@ func (d *device) Info() hal.Info {
 // which the buffers were made. The caller holds d.mu.
 func (d *device) linkState() (hal.Link, int) {
 	if d.closed {
-		return hal.LinkDown, d.mtu
+		return hal.LinkDown, d.format.MTU
 	}
 	if d.socket < 0 {
-		return hal.LinkUnknown, d.mtu
+		return hal.LinkUnknown, d.format.MTU
 	}
 	flags, mtu, err := netif.LinkState(d.socket, d.index)
 	if err != nil {
-		return hal.LinkDown, d.mtu
+		return hal.LinkDown, d.format.MTU
 	}
 	if flags&unix.IFF_UP == 0 {
 		return hal.LinkDown, mtu
@@ -118,11 +93,7 @@ func (d *device) linkState() (hal.Link, int) {
 // Stats implements [hal.Counting]. The kernel counts the drop "rx-queue-full": its queue
 // towards us (txqueuelen of ip-link) was full.
 func (d *device) Stats() hal.Stats {
-	var rx, tx []*devqueue.Counters
-	for _, q := range d.queues {
-		rx, tx = append(rx, &q.rx.Counters), append(tx, &q.tx.Counters)
-	}
-	s := devqueue.SumStats(rx, tx, txNoMemoryName)
+	s := tuntap.Stats(d.queues...)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.readLost()
@@ -167,9 +138,9 @@ func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 		return nil, nil, hal.ErrClosed
 	}
 	if i < 0 || i >= len(d.queues) {
-		return nil, nil, fmt.Errorf("tap: interface %s has no queue %d: it has %d", d.ifname, i, len(d.queues))
+		return nil, nil, fmt.Errorf("tap: interface %s has no queue %d: it has %d", d.format.Name, i, len(d.queues))
 	}
-	return &d.queues[i].rx, &d.queues[i].tx, nil
+	return &d.queues[i].Rx, &d.queues[i].Tx, nil
 }
 
 func (d *device) Close() error {
@@ -177,8 +148,7 @@ func (d *device) Close() error {
 		return err
 	}
 	for _, q := range d.queues {
-		q.rx.CallNotify()
-		q.tx.CallNotify()
+		q.Wake()
 	}
 	return nil
 }
@@ -197,11 +167,7 @@ func (d *device) release() error {
 	}
 	var err error
 	for _, q := range d.queues {
-		fd := q.rx.Retire()
-		q.tx.Retire()
-		if e := unix.Close(fd); e != nil && err == nil {
-			err = fmt.Errorf("tap: close interface %s: %w", d.ifname, e)
-		}
+		err = cmp.Or(err, q.Close())
 	}
 	if d.nl != nil {
 		d.nl.Close()

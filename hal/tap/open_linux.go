@@ -15,6 +15,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
+	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
@@ -68,7 +69,7 @@ type opening struct {
 	warning    string  // see hal.Info.Warning
 	kernel     hal.MAC // of the kernel's end, for inherited descriptors
 	fds        []int   // of the queues that are attached so far
-	format     format
+	format     tuntap.Format
 	rxOffloads hal.Offload // of packets from the kernel
 	undo       []func()    // restore an interface that existed before
 }
@@ -303,23 +304,23 @@ func (o *opening) attachError(err error) error {
 // setFraming sets the virtio-net header and the offloads of the descriptors. If the interface is
 // open elsewhere with that header, setFraming reads the header's length and assumes the offloads.
 func (o *opening) setFraming() (err error) {
-	o.format = format{ifname: o.Name}
+	o.format = tuntap.Format{Name: o.Name}
 	fd := o.fds[0]
 	switch {
 	case o.shared && !o.Plain: // the other descriptors depend on the header that is set
-		o.format.header, err = headerLen(fd)
-		o.rxOffloads, o.format.offload = hal.Csum|hal.TSO4|hal.TSO6|hal.USO, hal.Csum|hal.TSO4|hal.TSO6
+		o.format.Header, err = tuntap.HeaderLen(fd)
+		o.rxOffloads, o.format.Offloads = hal.Csum|hal.TSO4|hal.TSO6|hal.USO, hal.Csum|hal.TSO4|hal.TSO6
 	default:
 		if !o.Plain {
-			o.format.header = offload.VirtioLen
+			o.format.Header = offload.VirtioLen
 			err = unix.IoctlSetPointerInt(fd, unix.TUNSETVNETHDRSZ, offload.VirtioLen)
 		}
 		if err == nil {
-			o.rxOffloads, err = setOffloads(fd, !o.Plain)
-			o.format.offload = o.rxOffloads
+			o.rxOffloads, err = tuntap.SetOffloads(fd, !o.Plain)
+			o.format.Offloads = o.rxOffloads
 		}
 		if err == nil && !o.created && !o.Plain {
-			o.undo = append(o.undo, func() { _, _ = setOffloads(fd, false) })
+			o.undo = append(o.undo, func() { _, _ = tuntap.SetOffloads(fd, false) })
 		}
 	}
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
@@ -18,10 +19,10 @@ import (
 func openSocketPair(t *testing.T, header int) (dev *device, kernel *os.File) {
 	t.Helper()
 	queue, kernel := netiftest.SocketPair(t)
-	o := &opening{Config: Config{MAC: hal.MAC{2}}, fds: []int{queue}, format: format{ifname: "test0", mtu: 1500, header: header}}
+	o := &opening{Config: Config{MAC: hal.MAC{2}}, fds: []int{queue}, format: tuntap.Format{Name: "test0", MTU: 1500, Header: header}}
 	if header > 0 {
 		o.rxOffloads = hal.Csum | hal.TSO4 | hal.TSO6 | hal.USO
-		o.format.offload = o.rxOffloads
+		o.format.Offloads = o.rxOffloads
 	}
 	dev = newDevice(o)
 	t.Cleanup(func() { dev.Close() })
@@ -71,7 +72,7 @@ func TestPacketWithoutHeader(t *testing.T) {
 		t.Errorf("the counters are %v, want 1 received packet and 1 sent one", d)
 	}
 	replaceFD(invalid)
-	for i := 0; err == nil && i <= maxRejected; i++ {
+	for i := 0; err == nil && i < 1000; i++ {
 		_, err = rx.Rx(fs)
 	}
 	if !errors.Is(err, unix.EINVAL) {

@@ -5,7 +5,9 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/hal/tun"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -26,7 +29,65 @@ func namespace(t *testing.T) *netlab.Namespace {
 }
 
 // The kernel and a host reach each other, by IPv4 and by IPv6, with ping and TCP.
-func TestKernel(t *testing.T) { reachKernel(t, namespace(t)) }
+func TestKernel(t *testing.T) { reachKernel(t, namespace(t), true) }
+
+func TestUDPGSO(t *testing.T) {
+	ns := namespace(t)
+	supported := netiftest.Open(t, ns, "tun:rt9").Info().TxOffloads
+	drivers := hal.Drivers()
+	i := slices.IndexFunc(drivers, func(d hal.Driver) bool { return d.Name == "tun" })
+	netiftest.UDPGSORule(t, ns, "tun:rt0", supported, func(s hal.Spec) (hal.Device, []hal.Fact, error) {
+		dev, err := drivers[i].Open(s)
+		return dev, nil, err
+	})
+}
+
+// The next program on a persistent interface may not expect GSO packets.
+func TestCloseTurnsOffloadsOff(t *testing.T) {
+	ns := namespace(t)
+	testenv.Programs(t, "tap", "ethtool")
+	isOn := func() bool { return strings.Contains(ns.Run("ethtool", "-k", "rt0"), "tx-tcp-segmentation: on") }
+	dev := netiftest.Open(t, ns, "tun:rt0?persist")
+	before := isOn()
+	dev.Close()
+	if after := isOn(); !before || after {
+		t.Errorf("TSO is on before Close: %v, and after it: %v", before, after)
+	}
+}
+
+// The descriptor is as that of Android, except that an earlier program has left offloads on.
+func TestFromFDOfInterface(t *testing.T) {
+	ns := namespace(t)
+	leaveOffloadsOn(t, ns, 0)
+	fd := attach(t, ns, unix.IFF_NO_PI)
+	ns.Run("ip", "address", "add", "10.77.0.1/24", "dev", "rt0")
+	ns.Run("ip", "address", "add", "fd77::1/64", "dev", "rt0", "nodad")
+	ns.Run("ip", "link", "set", "rt0", "up")
+	dev, err := tun.FromFD(fd, 1500)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if i := dev.Info(); i.Name != "rt0" || !i.PointToPoint {
+		t.Errorf("%+v", i)
+	}
+	reachKernelOn(t, ns, dev, false)
+}
+
+func TestFromFDRefusesInterface(t *testing.T) {
+	ns := namespace(t)
+	detached, err := netif.OpenTun()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for remedy, fd := range map[string]int{"TUNSETIFF": detached, "without IFF_VNET_HDR": attach(t, ns, unix.IFF_NO_PI|unix.IFF_VNET_HDR)} {
+		if _, err := tun.FromFD(fd, 1500); err == nil || !strings.Contains(err.Error(), remedy) {
+			t.Errorf("%v, want %q", err, remedy)
+		}
+	}
+	if links := ns.Run("ip", "link"); strings.Contains(links, "rt0") {
+		t.Errorf("the descriptor is still open: %s", links)
+	}
+}
 
 func TestWarnsIfUnreachable(t *testing.T) { netiftest.WarnsIfUnreachable(t, namespace(t), "tun") }
 
@@ -35,15 +96,21 @@ func TestInterfaceOfAnotherProgram(t *testing.T) {
 	for name, queues := range map[string]uint16{"one queue": 0, "several queues": unix.IFF_MULTI_QUEUE} {
 		t.Run(name, func(t *testing.T) {
 			ns := namespace(t)
-			other := attach(t, ns, queues|unix.IFF_NO_PI|unix.IFF_VNET_HDR)
-			if err := errors.Join(
-				unix.IoctlSetInt(other, unix.TUNSETOFFLOAD, unix.TUN_F_CSUM|unix.TUN_F_TSO4|unix.TUN_F_TSO6),
-				unix.IoctlSetInt(other, unix.TUNSETPERSIST, 1), unix.Close(other),
-			); err != nil {
-				t.Fatal(err)
-			}
-			reachKernel(t, ns)
+			leaveOffloadsOn(t, ns, queues)
+			reachKernel(t, ns, queues == 0)
 		})
+	}
+}
+
+// leaveOffloadsOn creates the persistent interface rt0, with offloads and an unusual header.
+func leaveOffloadsOn(t *testing.T, ns *netlab.Namespace, flags uint16) {
+	other := attach(t, ns, flags|unix.IFF_NO_PI|unix.IFF_VNET_HDR)
+	if err := errors.Join(
+		unix.IoctlSetPointerInt(other, unix.TUNSETVNETHDRSZ, 12),
+		unix.IoctlSetInt(other, unix.TUNSETOFFLOAD, unix.TUN_F_CSUM|unix.TUN_F_TSO4|unix.TUN_F_TSO6),
+		unix.IoctlSetInt(other, unix.TUNSETPERSIST, 1), unix.Close(other),
+	); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -79,10 +146,15 @@ func attach(t *testing.T, ns *netlab.Namespace, flags uint16) (fd int) {
 }
 
 // reachKernel opens a host on the interface rt0, and exchanges pings and streams with the kernel.
-func reachKernel(t *testing.T, ns *netlab.Namespace) {
+func reachKernel(t *testing.T, ns *netlab.Namespace, wantGSO bool) {
+	reachKernelOn(t, ns, netiftest.Open(t, ns, "tun:rt0?host=10.77.0.1/24&host=fd77::1/64"), wantGSO)
+}
+
+// reachKernelOn is reachKernel for an open device. wantGSO is whether packets exceed the MTU.
+func reachKernelOn(t *testing.T, ns *netlab.Namespace, dev hal.Device, wantGSO bool) {
 	host, err := ringtail.Open(ringtail.Config{
-		HAL:   "tun:rt0?host=10.77.0.1/24&host=fd77::1/64&netns=" + ns.Path(),
-		Addrs: []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24"), netip.MustParsePrefix("fd77::2/64")},
+		Device: dev,
+		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24"), netip.MustParsePrefix("fd77::2/64")},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -99,6 +171,7 @@ func reachKernel(t *testing.T, ns *netlab.Namespace) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		before := hal.StatsOf(dev)
 		exchange(t, ours, func() (c net.Conn, err error) {
 			err = ns.Do(func() error {
 				c, err = net.DialTimeout("tcp", ours.Addr().String(), testenv.Patience)
@@ -106,6 +179,7 @@ func reachKernel(t *testing.T, ns *netlab.Namespace) {
 			})
 			return c, err
 		})
+		between := hal.StatsOf(dev)
 
 		var kernels net.Listener
 		if err := ns.Do(func() (err error) {
@@ -115,19 +189,69 @@ func reachKernel(t *testing.T, ns *netlab.Namespace) {
 			t.Fatal(err)
 		}
 		exchange(t, kernels, func() (net.Conn, error) { return host.Net().Dial("tcp", kernels.Addr().String()) })
+
+		rx, tx := between.RxPackets-before.RxPackets, hal.StatsOf(dev).TxPackets-between.TxPackets
+		if fewest := uint64(exchanged / 1500); (rx < fewest) != wantGSO || (tx < fewest) != wantGSO {
+			t.Errorf("%s: %d packets from the kernel and %d to it, want GSO: %v", a.ours, rx, tx, wantGSO)
+		}
+		exchangeDatagrams(t, ns, host, a.ours)
+	}
+	for reason, n := range hal.StatsOf(dev).Drops {
+		if n > 0 {
+			t.Errorf("%s: %d", reason, n)
+		}
 	}
 }
+
+// exchangeDatagrams lets the kernel send a UDP GSO packet, and the host echo its datagrams.
+func exchangeDatagrams(t *testing.T, ns *netlab.Namespace, host *ringtail.Host, ours string) {
+	t.Helper()
+	const size, count = 100, 3
+	server, err := host.Net().ListenPacket("udp", net.JoinHostPort(ours, "7"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	var c net.Conn
+	dialer := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) (err error) {
+		raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_UDP, unix.UDP_SEGMENT, size) })
+		return err
+	}}
+	if err := ns.Do(func() (err error) {
+		c, err = dialer.Dial("udp", server.LocalAddr().String())
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(testenv.Patience))
+	server.SetDeadline(time.Now().Add(testenv.Patience))
+	b := make([]byte, size*count)
+	c.Write(b)
+	for range count {
+		n, from, err := server.ReadFrom(b)
+		if err == nil {
+			server.WriteTo(b[:n], from)
+			n, err = c.Read(b)
+		}
+		if n != size {
+			t.Fatalf("%s: a datagram of %d bytes, %v", ours, n, err)
+		}
+	}
+}
+
+// exchanged is how many bytes exchange sends.
+const exchanged = 1 << 20
 
 // exchange sends a megabyte over a connection from dial to ln, and closes ln.
 func exchange(t *testing.T, ln net.Listener, dial func() (net.Conn, error)) {
 	t.Helper()
 	defer ln.Close()
-	const size = 1 << 20
 	sent := make(chan error, 1)
 	go func() {
 		c, err := dial()
 		if err == nil {
-			_, err = c.Write(make([]byte, size))
+			_, err = c.Write(make([]byte, exchanged))
 			err = errors.Join(err, c.Close())
 		}
 		sent <- err
@@ -140,8 +264,8 @@ func exchange(t *testing.T, ln net.Listener, dial func() (net.Conn, error)) {
 		var n int64
 		n, err = io.Copy(io.Discard, c)
 		c.Close()
-		if n != size {
-			t.Errorf("%v: received %d of %d bytes", ln.Addr(), n, size)
+		if n != exchanged {
+			t.Errorf("%v: received %d of %d bytes", ln.Addr(), n, exchanged)
 		}
 	}
 	if err := errors.Join(err, <-sent); err != nil {
@@ -217,7 +341,9 @@ func TestInterfaceDeleted(t *testing.T) {
 	if !errors.Is(err, unix.ENODEV) || !strings.Contains(err.Error(), "open the device again") {
 		t.Errorf("got %v", err)
 	}
-	if n := hal.StatsOf(dev).Drops["rx-read-failed"]; n != 0 {
-		t.Errorf("%d drops were counted, but no packet was lost", n)
+	for reason, n := range hal.StatsOf(dev).Drops {
+		if n > 0 {
+			t.Errorf("%s is %d, but no packet was lost", reason, n)
+		}
 	}
 }

@@ -7,9 +7,6 @@ import (
 	"net"
 	"os"
 	"syscall"
-
-	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 )
 
 // maxFailures is how many calls of Read in a row may fail before the device does.
@@ -34,7 +31,7 @@ func (d *device) fill() {
 		n, err := d.packets.Read(bufs, sizes, offset)
 		unused := refs[:0]
 		for i, ref := range refs {
-			if i >= n || !d.deliver(ref, sizes[i]) {
+			if i >= n || !d.DeliverPacket(ref, offset, sizes[i]) {
 				unused = append(unused, ref)
 			}
 		}
@@ -74,23 +71,4 @@ func (d *device) discard() {
 	for err := error(nil); err == nil; {
 		_, err = d.packets.Read(bufs, sizes, offset)
 	}
-}
-
-// deliver passes a packet of size bytes on to Rx, behind an Ethernet header. It returns false if it dropped the packet.
-func (d *device) deliver(ref, size int) bool {
-	if size < 1 {
-		d.Rx.CountDrop(devqueue.RxRunt)
-		return false
-	}
-	if size > d.mtu {
-		d.Rx.CountDrop(devqueue.RxTooLong)
-		return false
-	}
-	frame := d.Rx.Bytes(ref)[offset-hal.EthernetHeaderLen:][:hal.EthernetHeaderLen+size]
-	if !d.PutHeader(frame) {
-		d.Rx.CountDrop(devqueue.RxBadHeader)
-		return false
-	}
-	d.Rx.Deliver(ref, frame)
-	return true
 }

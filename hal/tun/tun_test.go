@@ -1,10 +1,12 @@
 package tun
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"sync"
 	"testing"
@@ -97,6 +99,138 @@ func (f far) Recv(timeout time.Duration) ([]byte, error) {
 	}
 }
 
+// farMAC must be the peer of a device under haltest, which compares whole frames.
+var farMAC = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1}
+
+// linkOf returns the link of a device whose other end reads and writes one packet at a time. Both
+// functions must fail after closeFar.
+func linkOf(t *testing.T, dev hal.Device, read, write func([]byte) (int, error), closeFar func() error) haltest.Link {
+	c := newChannels(0, 0)
+	var pumps sync.WaitGroup
+	pumps.Go(func() {
+		for b := make([]byte, 1<<16); ; {
+			n, err := read(b)
+			if err != nil {
+				return
+			}
+			c.Write([][]byte{b[:n]}, 0)
+		}
+	})
+	pumps.Go(func() {
+		for b, sizes := make([]byte, 1<<16), []int{0}; ; {
+			if _, err := c.Read([][]byte{b}, sizes, 0); err != nil {
+				return
+			}
+			write(b[:sizes[0]])
+		}
+	})
+	t.Cleanup(func() {
+		dev.Close()
+		c.Close()
+		closeFar()
+		pumps.Wait()
+	})
+	return haltest.Link{Dev: dev, Far: far{c, dev.Info().MAC, farMAC}}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// ipPacket returns a packet of size bytes that is empty except for its version.
+func ipPacket(version byte, size int) []byte {
+	p := make([]byte, size)
+	p[0] = version << 4
+	return p
+}
+
+// nextFrame waits for a frame, and returns a copy of it.
+func nextFrame(t testing.TB, dev hal.Device) ([]byte, error) {
+	t.Helper()
+	rx, _, err := dev.Queue(0)
+	if err != nil {
+		return nil, err
+	}
+	sleeper := must(hal.NewSleeper(dev))
+	defer sleeper.Close()
+	fs := make([]hal.Frame, 1)
+	for deadline := time.Now().Add(testenv.Patience); time.Now().Before(deadline); sleeper.Wait(deadline) {
+		if n, err := rx.Rx(fs); n > 0 || err != nil {
+			defer rx.Release(fs[:n])
+			return bytes.Clone(fs[0].Data), err
+		}
+	}
+	t.Fatal("no frame has arrived")
+	return nil, nil
+}
+
+// send passes an IP packet to the transmit queue of a device.
+func send(t *testing.T, dev hal.Device, packet []byte) {
+	t.Helper()
+	_, tx, _ := dev.Queue(0)
+	fs := make([]hal.Frame, 1)
+	if n, err := tx.Alloc(fs, hal.EthernetHeaderLen+len(packet)); n != 1 {
+		t.Fatal(n, err)
+	}
+	copy(fs[0].Data[12:], map[byte]string{4: "\x08\x00", 6: "\x86\xdd"}[packet[0]>>4])
+	copy(fs[0].Data[hal.EthernetHeaderLen:], packet)
+	if n, err := tx.Tx(fs); n != 1 {
+		t.Fatal(n, err)
+	}
+}
+
+// testMTU is the MTU that checkInput expects.
+const testMTU = 1280
+
+// inputs has a packet for each outcome of checkInput, and the limits between them.
+var inputs = [][]byte{
+	{}, {0x45}, ipPacket(4, 19), ipPacket(4, 20), ipPacket(6, 39), ipPacket(6, 40), ipPacket(5, 100),
+	ipPacket(4, testMTU), ipPacket(6, testMTU+1),
+}
+
+// checkInput writes any bytes to the other end of a device. The host must either receive them
+// unchanged, or count one drop. In both cases the next packet must arrive.
+func checkInput(t *testing.T, dev hal.Device, write func([]byte) (int, error), packet []byte) {
+	t.Helper()
+	want := hal.StatsOf(dev).Drops
+	next := append(ipPacket(4, 20), "next"...)
+	arrivals := [][]byte{next}
+	switch {
+	case len(packet) == 0:
+		want["rx-runt"]++
+	case len(packet) > testMTU:
+		want["rx-too-long"]++
+	case packet[0]>>4 == 4 && len(packet) >= 20, packet[0]>>4 == 6 && len(packet) >= 40:
+		arrivals = [][]byte{packet, next}
+	default:
+		want["rx-bad-header"]++
+	}
+	must(write(packet))
+	must(write(next))
+	for _, p := range arrivals {
+		if frame := must(nextFrame(t, dev)); !bytes.Equal(frame[hal.EthernetHeaderLen:], p) {
+			t.Fatalf("after %x the host receives %x", packet, frame)
+		}
+	}
+	if got := hal.StatsOf(dev).Drops; !maps.Equal(got, want) {
+		t.Errorf("after %x the drops are %v, want %v", packet, got, want)
+	}
+}
+
+// fuzzInputs runs checkInput on a device.
+func fuzzInputs(f *testing.F, dev hal.Device, write func([]byte) (int, error)) {
+	defer dev.Close()
+	for _, p := range inputs {
+		f.Add(p)
+	}
+	f.Fuzz(func(t *testing.T, packet []byte) {
+		checkInput(t, dev, write, packet[:min(len(packet), 1500)]) // a socket on macOS takes little more
+	})
+}
+
 func TestDevice(t *testing.T) {
 	for _, c := range []struct{ mtu, batch int }{{1420, 128}, {1500, 1}}[:testenv.Size(1, 2, 2)] {
 		t.Run(fmt.Sprintf("mtu=%d,batch=%d", c.mtu, c.batch), func(t *testing.T) {
@@ -106,7 +240,7 @@ func TestDevice(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				d.Peer = hal.MAC{2, 0x68, 0x61, 0x6c, 0, 1} // haltest compares whole frames, from its own far end
+				d.Peer = farMAC
 				d.start()
 				t.Cleanup(func() { d.Close() })
 				return haltest.Link{Dev: d, Far: far{p, d.MAC, d.Peer}}

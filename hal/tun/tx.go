@@ -1,9 +1,6 @@
 package tun
 
-import (
-	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/blocking"
-)
+import "github.com/ringtail-net/ringtail/hal"
 
 // write writes the packets that Tx has queued, and answers the host's questions for link addresses.
 func (d *device) write(refs []int) error {
@@ -11,8 +8,7 @@ func (d *device) write(refs []int) error {
 	d.out = d.out[:0]
 	for _, i := range refs {
 		frame := d.Tx.Frame(i)
-		if blocking.IsResolution(frame) {
-			d.Answer(d.Rx, frame)
+		if d.Resolves(frame) {
 			continue
 		}
 		bytes += len(frame)

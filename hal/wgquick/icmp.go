@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
@@ -21,9 +20,9 @@ var (
 // any receiver.
 const quoted = 20
 
-// frame returns the error about a frame of the host, as if the frame's destination had sent it. h has the frame's headers. mtu
-// is for tooBig. The caller writes the Ethernet header.
-func (e icmpError) frame(about []byte, h *offload.Headers, mtu int) []byte {
+// packet returns the error about a frame of the host, as if the frame's destination had sent it. h has the frame's headers. mtu
+// is for tooBig.
+func (e icmpError) packet(about []byte, h *offload.Headers, mtu int) []byte {
 	icmp := slices.Concat(make([]byte, 8), about[h.L3:min(h.L4+quoted, len(about))])
 	binary.BigEndian.PutUint16(icmp[6:], uint16(mtu))
 	addrs := slices.Concat(h.Dst.AsSlice(), h.Src.AsSlice())
@@ -46,5 +45,5 @@ func (e icmpError) frame(about []byte, h *offload.Headers, mtu int) []byte {
 	}
 	sum.Add(icmp)
 	binary.BigEndian.PutUint16(icmp[2:], ^sum.Fold())
-	return slices.Concat(make([]byte, hal.EthernetHeaderLen), ip, icmp)
+	return slices.Concat(ip, icmp)
 }

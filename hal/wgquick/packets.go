@@ -1,75 +1,88 @@
 package wgquick
 
 import (
-	"os"
 	"slices"
 	"time"
 
-	"golang.zx2c4.com/wireguard/conn"
-	"golang.zx2c4.com/wireguard/tun"
+	wgtun "golang.zx2c4.com/wireguard/tun"
 
 	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/hal/internal/blocking"
-	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/hal/tun"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 )
 
-// packets is a device as wireguard-go's [tun.Device]. The goroutines of wireguard-go use the host's queues themselves.
-type packets struct{ *device }
+// packets is the end of the host's pipe as wireguard-go's [wgtun.Device], with the inner ends of
+// both windows.
+type packets struct {
+	*tun.End
+	d *device
+}
 
-// Read waits for packets of the host, and returns all that are there. wireguard-go sends them by one system call.
-func (p packets) Read(bufs [][]byte, sizes []int, offset int) (n int, err error) {
-	p.out.wait()
-	var i int
-	select {
-	case <-p.Tx.Done:
-		return 0, os.ErrClosed
-	case i = <-p.Tx.Full:
-	}
-	p.out.gather(func() int { return 1 + len(p.Tx.Full) })
+// Read returns a batch of the host's packets, which wireguard-go sends by one system call.
+func (p packets) Read(bufs [][]byte, sizes []int, offset int) (int, error) {
+	p.d.out.wait()
+	return p.End.Read(bufs, sizes, offset)
+}
+
+// Write passes decrypted packets to the host. Each peer has a goroutine that calls it.
+func (p packets) Write(bufs [][]byte, offset int) (int, error) {
+	p.d.in.beginExit()
+	defer p.d.in.endExit(len(bufs))
+	return p.End.Write(bufs, offset)
+}
+
+func (p packets) MTU() (int, error)          { return int(p.d.mtu.Load()), nil }
+func (p packets) Events() <-chan wgtun.Event { return p.d.events }
+
+func (p packets) Close() error {
+	close(p.d.events)
+	return p.End.Close()
+}
+
+// A batch is the state of the current Read.
+type batch struct {
+	now   time.Time
+	limit int // see pathMTU.limit
+}
+
+// beginBatch is called by Read once the host has sent a packet.
+func (d *device) beginBatch() {
+	d.out.gather(func() int { return 1 + len(d.Tx.Full) })
 	now := time.Now()
-	limit := p.path.limit(now)
-	for bytes := 0; ; i = <-p.Tx.Full {
-		frame := p.Tx.Frame(i)
-		switch s := p.sessions.of(frame[hal.EthernetHeaderLen:]); {
-		case blocking.IsResolution(frame):
-			p.ethernet.Answer(p.Rx, frame)
-		case isListenerReport(frame):
-		case s == nil:
-			p.Tx.CountDrop(devqueue.DriverDrop)
-			p.report(noRoute, frame, 0, iphdr.TCP, iphdr.UDP)
-		default:
-			// TCP reduces its segments, which makes batches possible again. The packet itself is sent in fragments.
-			if limit != 0 && len(frame) > hal.EthernetHeaderLen+limit && p.report(tooBig, frame, limit, iphdr.TCP) {
-				limit = 0 // one message for a batch is enough
-			}
-			if s.sends(now) {
-				p.out.enter(1)
-			}
-			sizes[n] = copy(bufs[n][offset:], frame[hal.EthernetHeaderLen:])
-			n, bytes = n+1, bytes+len(frame)
-		}
-		p.Tx.Empty <- i
-		if n == len(bufs) || len(p.Tx.Full) == 0 { // no other goroutine receives from Full
-			p.Tx.Count(n, bytes)
-			p.Tx.CallNotify()
-			return n, nil
-		}
+	d.batch = batch{now: now, limit: d.path.limit(now)}
+}
+
+// admit is called by Read for each frame of the host, and reports whether wireguard-go gets it.
+func (d *device) admit(frame []byte) bool {
+	if isListenerReport(frame) {
+		return false
 	}
+	s := d.sessions.of(frame[hal.EthernetHeaderLen:])
+	if s == nil {
+		d.noPeer.Add(1)
+		d.report(noRoute, frame, 0, iphdr.TCP, iphdr.UDP)
+		return false
+	}
+	// TCP reduces its segments, which makes batches possible again. The packet itself is sent in fragments.
+	if limit := d.batch.limit; limit != 0 && len(frame) > hal.EthernetHeaderLen+limit && d.report(tooBig, frame, limit, iphdr.TCP) {
+		d.batch.limit = 0 // one message for a batch is enough
+	}
+	if s.sends(d.batch.now) {
+		d.out.enter(1)
+	}
+	return true
 }
 
 // report sends the host an ICMP error about its frame, if that is a unicast packet of one of the protocols and the host has room.
 // It reports whether it has sent one.
-func (p packets) report(e icmpError, frame []byte, mtu int, protocols ...uint8) bool {
+func (d *device) report(e icmpError, frame []byte, mtu int, protocols ...uint8) bool {
 	h, err := offload.Parse(frame)
-	if err != nil || h.Fragment || !slices.Contains(protocols, h.Proto) || hal.MAC(frame).IsMulticast() || len(p.Rx.Empty) == 0 {
+	if err != nil || h.Fragment || !slices.Contains(protocols, h.Proto) || hal.MAC(frame).IsMulticast() || len(d.Rx.Empty) == 0 {
 		return false
 	}
-	message := e.frame(frame, &h, mtu)
-	p.ethernet.PutHeader(message)
-	p.Receive([][]byte{message})
-	return true
+	_, err = d.WritePackets([][]byte{e.packet(frame, &h, mtu)}, 0)
+	return err == nil
 }
 
 // isListenerReport reports whether a frame is of MLD (RFC 3810): to an IPv6 group, with a hop-by-hop header. A host sends
@@ -77,30 +90,4 @@ func (p packets) report(e icmpError, frame []byte, mtu int, protocols ...uint8) 
 func isListenerReport(frame []byte) bool {
 	const nextHeader = hal.EthernetHeaderLen + 6
 	return frame[0] == 0x33 && len(frame) > nextHeader && frame[nextHeader] == 0
-}
-
-// Write passes decrypted packets to the host, and waits while that has no free buffer. Each peer has a goroutine that
-// calls it.
-func (p packets) Write(bufs [][]byte, offset int) (int, error) {
-	p.in.beginExit()
-	defer p.in.endExit(len(bufs))
-	frames := make([][]byte, 0, conn.IdealBatchSize)
-	for _, buf := range bufs {
-		frame := buf[offset-hal.EthernetHeaderLen:] // in the place of WireGuard's header, which has 16 bytes
-		p.ethernet.PutHeader(frame)                 // wireguard-go has checked that the packet is IP
-		frames = append(frames, frame)
-	}
-	p.Receive(frames)
-	return len(bufs), nil
-}
-
-func (p packets) BatchSize() int           { return conn.IdealBatchSize }
-func (p packets) MTU() (int, error)        { return int(p.mtu.Load()), nil }
-func (p packets) Name() (string, error)    { return p.Rx.Name, nil }
-func (p packets) File() *os.File           { return nil }
-func (p packets) Events() <-chan tun.Event { return p.events }
-
-func (p packets) Close() error {
-	close(p.events)
-	return nil
 }

@@ -69,7 +69,7 @@ func (all *sessions) observe(format string, args []any) {
 }
 
 // sends reports whether wireguard-go will send the next packet at once. If too many wait already, it drops those. Only
-// [packets.Read] calls it.
+// [device.admit] calls it.
 func (s *session) sends(now time.Time) bool {
 	if began := s.began.Load(); began != nil && now.Sub(*began) < wg.RejectAfterTime {
 		s.waiting = 0

@@ -6,6 +6,5 @@
 //	go d.Fill(readFrames)
 //	go d.Drain(writeFrames)
 //
-// If the link carries plain IP packets, [Ethernet] adds the headers and answers ARP and NDP.
-// The package works on every system.
+// For a link of plain IP packets, use an [IPDevice]. The package works on every system.
 package blocking

@@ -15,7 +15,7 @@ func TestMTUGrows(t *testing.T) {
 		loses bool
 	}{
 		"afxdp":     {wire{driver: "afxdp"}, true},
-		"tun":       {wire{driver: "tun", keys: tapWire.keys}, true},
+		"tun":       {wire{driver: "tun", keys: tapWire.keys}, false},
 		"plain tap": {wire{driver: "tap", keys: tapWire.keys + "&vnet=off"}, true},
 		"tap":       {tapWire, false},
 		"packet":    {wire{driver: "packet"}, false},
@@ -29,8 +29,6 @@ func TestMTUGrows(t *testing.T) {
 				s.ns.Run("ip", "link", "set", "veth1", "mtu", "3000")
 			}
 			if c.loses {
-				// A host on a TUN checks its device only while it has something to do.
-				s.background(s.ns.Command("ping", "-i", "0.2", "10.77.0.2"))
 				s.log.wait(warning)
 			} else {
 				s.ns.Ping(1, "-M", "dont", "-s", "2900", "10.77.0.2")

@@ -1,4 +1,14 @@
-package blocking
+// Package iplink makes a link of plain IP packets, such as a TUN or a VPN, look like the Ethernet
+// that package hal expects. A driver calls it for each packet:
+//
+//	ok := e.PutHeader(frame) // for a received packet, with room for the header before it
+//
+//	if iplink.IsResolution(frame) { // for a frame to send
+//		answer := e.Answer(frame) // the host must receive this, unless it is nil
+//	}
+//
+// The package works on every system.
+package iplink
 
 import (
 	"crypto/rand"
@@ -36,11 +46,11 @@ const (
 	advertisementLen = iphdr.V6Len + 24 + 8
 )
 
-// AnswerLen is the length of the longest packet that [Ethernet.Answer] writes, without its Ethernet header.
+// AnswerLen is the length of the longest packet that [Ethernet.Answer] returns, without its Ethernet header.
 const AnswerLen = advertisementLen
 
-// AcceptIP reports whether a link of IP packets can carry what is in a frame.
-func AcceptIP(frame []byte) (devqueue.Drop, bool) {
+// Accept reports whether a link of IP packets can carry what is in a frame.
+func Accept(frame []byte) (devqueue.Drop, bool) {
 	if len(frame) == hal.EthernetHeaderLen {
 		return devqueue.TxRunt, false
 	}
@@ -90,30 +100,22 @@ func IsResolution(frame []byte) bool {
 	return false
 }
 
-// Answer makes rx receive the answer to a question for a link address. The host also sends frames that have no
-// answer: it probes whether its own address is free, and announces it.
-func (e *Ethernet) Answer(rx *RxQueue, frame []byte) {
+// Answer returns the response to a frame for which [IsResolution] is true. It returns nil if the
+// frame needs none: the host also probes whether its own address is free, and announces it.
+func (e *Ethernet) Answer(frame []byte) []byte {
 	request := frame[hal.EthernetHeaderLen:]
-	arp := binary.BigEndian.Uint16(frame[12:]) == iphdr.EtherARP
-	if arp && !isRequest(request) || !arp && !isSolicitation(request) {
-		return
+	put, isQuestion := e.putAdvertisement, isSolicitation
+	if binary.BigEndian.Uint16(frame[12:]) == iphdr.EtherARP {
+		put, isQuestion = e.putReply, isRequest
 	}
-	select {
-	case <-rx.Done:
-	case i := <-rx.Empty: // this waits if the host does not receive
-		reply := rx.Bytes(i)
-		copy(reply, e.MAC[:])
-		copy(reply[6:], e.Peer[:])
-		copy(reply[12:14], frame[12:])
-		size := 0
-		if arp {
-			size = e.putReply(reply[hal.EthernetHeaderLen:], request)
-		} else {
-			size = e.putAdvertisement(reply[hal.EthernetHeaderLen:], request)
-		}
-		rx.Deliver(i, reply[:hal.EthernetHeaderLen+size])
-		rx.CallNotify()
+	if !isQuestion(request) {
+		return nil
 	}
+	reply := make([]byte, hal.EthernetHeaderLen+AnswerLen)
+	copy(reply, e.MAC[:])
+	copy(reply[6:], e.Peer[:])
+	copy(reply[12:14], frame[12:])
+	return reply[:hal.EthernetHeaderLen+put(reply[hal.EthernetHeaderLen:], request)]
 }
 
 // isRequest reports whether an ARP packet asks for the address of another host. A probe has no sender (RFC 5227, section
@@ -145,7 +147,6 @@ func isSolicitation(p []byte) bool {
 // putAdvertisement writes the answer to a neighbor solicitation (RFC 4861, section 4.4) and returns its length.
 func (e *Ethernet) putAdvertisement(reply, request []byte) int {
 	reply = reply[:advertisementLen]
-	clear(reply)
 	target := request[iphdr.V6Len+8 : iphdr.V6Len+24]
 	reply[0], reply[5], reply[6], reply[7] = 0x60, advertisementLen-iphdr.V6Len, iphdr.ICMPv6, 255
 	copy(reply[8:], target)
