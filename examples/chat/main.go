@@ -43,7 +43,9 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second signal kills
 	if err := run(ctx, os.Args[1:], os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "chat:", err)
-		os.Exit(1)
+		if ctx.Err() == nil { // after a signal, a peer that has vanished is no reason to fail
+			os.Exit(1)
+		}
 	}
 }
 
@@ -73,7 +75,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	fmt.Fprintln(out, "ready: listening on", listen)
 	err = s.Serve(ctx)
-	return errors.Join(err, host.Close()) // even after an error, so that the other clients get their FINs
+	return errors.Join(err, host.Close()) // delivers the last responses
 }
 
 func newServer(r *room) *server.Server {

@@ -13,7 +13,7 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "9090"
     spec:
-      # This must exceed the preStop sleep, plus the program's timeouts for its stop, plus 5 s.
+      # This must exceed the preStop sleep, plus the program's own wait for requests, plus 10 s for host.Close.
       terminationGracePeriodSeconds: 30
       containers:
         - name: web-server

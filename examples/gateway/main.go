@@ -41,7 +41,9 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second signal kills
 	if err := run(ctx, os.Args[1:], os.Stdout, new(net.Dialer).DialContext); err != nil {
 		fmt.Fprintln(os.Stderr, "gateway:", err)
-		os.Exit(1)
+		if ctx.Err() == nil { // after a signal, a peer that has vanished is no reason to fail
+			os.Exit(1)
+		}
 	}
 }
 
@@ -77,5 +79,5 @@ func run(ctx context.Context, args []string, out io.Writer, dial dialFunc) error
 	g.Idle = cmp.Or(g.Idle, never) // for the package 0 is a minute
 	g.Ready = func() { fmt.Fprintln(out, "ready:", host.Addrs()) }
 	err = g.Serve(ctx, host)
-	return errors.Join(err, host.Close()) // resets the open connections, and delivers the closed ones
+	return errors.Join(err, host.Close()) // delivers what the clients still lack
 }

@@ -36,7 +36,9 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second signal kills
 	if err := run(ctx, os.Args[1:], os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "load-balancer:", err)
-		os.Exit(1)
+		if ctx.Err() == nil { // after a signal, a peer that has vanished is no reason to fail
+			os.Exit(1)
+		}
 	}
 }
 
@@ -84,11 +86,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	fmt.Fprintln(out, "ready: listening on", c.listen)
 	err = serve(ctx, loops)
-
-	// The host still delivers the last bytes of the connections that have finished.
-	grace, cancel := context.WithTimeout(context.Background(), c.stopTimeout)
-	defer cancel()
-	return errors.Join(err, host.Shutdown(grace))
+	return errors.Join(err, host.Close()) // delivers the last bytes of the connections
 }
 
 func (c *config) addBackends(list string) error {

@@ -15,6 +15,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log"
 	"net/netip"
 	"os"
 	"os/signal"
@@ -70,7 +71,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err := serve(ctx, host.LibOS(), listen, ready); ctx.Err() == nil {
 		return err
 	}
-	return host.Close() // a signal is the usual end
+	if err := host.Close(); err != nil {
+		log.Print(err)
+	}
+	return nil // a signal is the usual end
 }
 
 // both runs the server and the client, each on a host of its own.

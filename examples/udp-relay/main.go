@@ -14,6 +14,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log"
 	"net/netip"
 	"os"
 	"os/signal"
@@ -66,6 +67,9 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	fmt.Fprintf(out, "ready: %v relays to %v\n", listen, to)
 	if err := r.serve(ctx); ctx.Err() == nil {
 		return err
+	}
+	if err := host.Close(); err != nil {
+		log.Print(err)
 	}
 	return nil // a signal is the usual end
 }

@@ -6,8 +6,8 @@
 //	curl http://10.77.0.2/
 //
 // To look at: the operator chooses the device, by flags or by the environment (RINGTAIL_HAL).
-// After SIGINT or SIGTERM the server finishes requests, and then drains connections, so a slow
-// client gets its whole answer. RINGTAIL_DEBUG names a socket for ringtail ss and ringtail dump,
+// After SIGINT or SIGTERM the server finishes requests, and then the host delivers them, so a slow
+// client gets its whole response. RINGTAIL_DEBUG names a socket for ringtail ss and ringtail dump,
 // and --metrics opens a port for Prometheus.
 package main
 
@@ -31,7 +31,9 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second signal kills
 	if err := run(ctx, os.Args[1:], os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "web-server:", err)
-		os.Exit(1)
+		if ctx.Err() == nil { // after a signal, a peer that has vanished is no reason to fail
+			os.Exit(1)
+		}
 	}
 }
 
@@ -83,7 +85,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}
 	limit, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	return errors.Join(server.Shutdown(limit), host.Shutdown(limit))
+	return errors.Join(server.Shutdown(limit), host.Close())
 }
 
 func site() http.Handler {

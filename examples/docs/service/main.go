@@ -40,7 +40,10 @@ func main() {
 		err = serve(ctx, host.Net())
 	}
 	if err := errors.Join(err, host.Close()); err != nil { // delivers the last responses
-		log.Fatal(err)
+		log.Print(err)
+		if ctx.Err() == nil { // after a signal, a client that has vanished is no reason to fail
+			os.Exit(1)
+		}
 	}
 }
 

@@ -100,5 +100,8 @@ func run(forward bool) error {
 	}
 	limit, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	return errors.Join(server.Shutdown(limit), host.Drain(limit))
+	if err := errors.Join(server.Shutdown(limit), lib.Exit()); err != nil {
+		log.Print(err) // a client that has vanished is no reason to fail
+	}
+	return nil
 }
