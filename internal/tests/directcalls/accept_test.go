@@ -15,8 +15,22 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// Accept skips a core that is busy, so a thread that loses its CPU can spoil any one attempt of the
-// first two tests. They repeat it, and fail only if none succeeds.
+// openStoppable is openPairWith, and also returns a function that stops the pollers of the host under
+// test. Until the test ends, no core is busy then, so a call never falls back to a slower path.
+func openStoppable(t *testing.T, cfg ringtail.Config) (own, peer *ringtail.Host, stopPollers func()) {
+	var stops atomic.Bool
+	var stopped atomic.Int32
+	own, peer = openPairWith(t, cfg, func() {
+		if stops.Load() {
+			stopped.Add(1)
+			<-t.Context().Done()
+		}
+	})
+	return own, peer, func() {
+		stops.Store(true)
+		testenv.WaitUntil(t, "all pollers stop", func() bool { return int(stopped.Load()) == cfg.Cores })
+	}
+}
 
 // enqueue makes n connections wait for Accept, and returns their addresses, the oldest first.
 func enqueue(t *testing.T, own, peer *ringtail.Host, n int) (addrs []string) {
@@ -39,21 +53,22 @@ func acceptOne(t *testing.T, ln net.Listener) string {
 
 // A server that limits its connections accepts slowly, so each place that a client loses costs much time.
 func TestSlowAcceptorNeglectsNoCore(t *testing.T) {
-	own, peer := openPair(t, 4)
+	const cores = 4
+	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: cores})
 	ln := must(own.Net().Listen("tcp", ownAddr))
-	testenv.WaitUntil(t, "the 20 oldest of 100 clients are among the first 40", func() bool {
-		first := make(chan string)
-		go func() { first <- acceptOne(t, ln) }() // a core wakes this Accept, and is then preferred
-		testenv.WaitUntil(t, "Accept waits", func() bool { return own.Stats().Waiting > 0 })
-		enqueueFor(t, peer, first)
-		addrs := enqueue(t, own, peer, 100)
-		var order []string
-		for range addrs {
-			order = append(order, acceptOne(t, ln))
-			time.Sleep(200 * time.Microsecond)
+	first := make(chan string)
+	go func() { first <- acceptOne(t, ln) }() // a core wakes this Accept, and is then preferred
+	testenv.WaitUntil(t, "Accept waits", func() bool { return own.Stats().Waiting > 0 })
+	enqueueFor(t, peer, first)
+	addrs := enqueue(t, own, peer, 100)
+	stopPollers()
+	time.Sleep(time.Millisecond) // the preference has a time limit
+	for place := range addrs {
+		// If the cores take turns, each older client delays a client by one round at most.
+		if older := slices.Index(addrs, acceptOne(t, ln)); place >= cores*(older+1) {
+			t.Errorf("the client with %d older ones is accepted after %d others", older, place)
 		}
-		return !slices.ContainsFunc(addrs[:20], func(a string) bool { return slices.Index(order, a) >= 40 })
-	})
+	}
 }
 
 // enqueueFor dials once, and waits until that connection is accepted.
@@ -66,7 +81,7 @@ func enqueueFor(t *testing.T, peer *ringtail.Host, accepted <-chan string) {
 // An Accept that needs a core's turn has to wait for that core's P, which handlers may keep for
 // several time slices.
 func TestWaitingConnectionsNeedNoTurns(t *testing.T) {
-	own, peer := openPair(t, 4)
+	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: 4})
 	ln := must(own.Net().Listen("tcp", ownAddr))
 	turns := func() (sum uint64) {
 		for _, core := range own.Counters().Cores {
@@ -74,30 +89,24 @@ func TestWaitingConnectionsNeedNoTurns(t *testing.T) {
 		}
 		return sum
 	}
-	testenv.WaitUntil(t, "64 accepts take fewer than 32 turns", func() bool {
-		addrs, before := enqueue(t, own, peer, 64), turns()
-		for range addrs {
-			acceptOne(t, ln)
-		}
-		return turns()-before < 32
-	})
+	addrs := enqueue(t, own, peer, 64)
+	stopPollers()
+	before := turns()
+	for range addrs {
+		acceptOne(t, ln)
+	}
+	if n := turns() - before; n > 0 {
+		t.Errorf("%d accepts have taken %d turns", len(addrs), n)
+	}
 }
 
 // On gVisor's TCP every accept needs a turn. Accept has to run that turn itself, because the pollers may
 // wait for a P.
 func TestWaitingConnectionsNeedNoPoller(t *testing.T) {
-	var stops atomic.Bool
-	var stopped atomic.Int32
-	own, peer := openPairWith(t, ringtail.Config{Cores: 2, TCP: "gvisor"}, func() {
-		if stops.Load() {
-			stopped.Add(1)
-			<-t.Context().Done()
-		}
-	})
+	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: 2, TCP: "gvisor"})
 	ln := must(own.Net().Listen("tcp", ownAddr))
 	addrs := enqueue(t, own, peer, 64)
-	stops.Store(true)
-	testenv.WaitUntil(t, "both pollers stop", func() bool { return stopped.Load() == 2 })
+	stopPollers()
 	giveUp := time.AfterFunc(testenv.Patience, func() { ln.Close() })
 	defer giveUp.Stop()
 	for i := range addrs {

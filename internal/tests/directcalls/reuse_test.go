@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+	"github.com/ringtail-net/ringtail/stack"
 )
 
 // isReused reports whether a closed connection has given its memory away. Close declines to if the
@@ -222,4 +224,77 @@ func TestCollectorClosesOnlyForgottenConns(t *testing.T) {
 			c.Close()
 		}
 	}
+}
+
+// A lateTransport has timers that never fire. Those of an hour or more cannot be stopped either, as
+// if their functions had just begun.
+type lateTransport struct {
+	*stack.Host
+	armed *atomic.Int32
+}
+
+type lateTimer struct {
+	armed    *atomic.Int32
+	hasBegun bool
+}
+
+func (l lateTransport) DirectParts() direct.Parts { return direct.Of(l.Host) }
+func (lateTransport) Now() time.Time              { return time.Now() }
+
+func (l lateTransport) AfterFunc(d time.Duration, _ func()) api.Timer {
+	l.armed.Add(1)
+	return lateTimer{l.armed, d >= time.Hour}
+}
+
+func (t lateTimer) Stop() bool {
+	t.armed.Add(-1)
+	return !t.hasBegun
+}
+
+// The timer of a deadline points into the memory that Close gives to the next connection.
+func TestNoTimerReachesTheNextConn(t *testing.T) {
+	own, peer := openPair(t, 1)
+	transport := lateTransport{own.Transport().(*stack.Host), new(atomic.Int32)}
+	lib := api.New(transport, api.Config{})
+	defer lib.Exit()
+	ln := must(lib.Net().Listen("tcp", ownAddr))
+	closeWithDeadline := func(d time.Duration) (reused bool) {
+		defer must(peer.Net().Dial("tcp", ownAddr)).Close()
+		c := must(ln.Accept()).(*api.Conn)
+		c.SetDeadline(time.Now().Add(d))
+		c.Close()
+		if n := transport.armed.Load(); n != 0 {
+			t.Fatalf("Close has left %d timers armed", n)
+		}
+		return isReused(c)
+	}
+	for range 10 {
+		testenv.WaitUntil(t, "a connection's memory is reused", func() bool { return closeWithDeadline(time.Hour / 2) })
+		if closeWithDeadline(2 * time.Hour) {
+			t.Fatal("a connection's memory is reused while its timer runs")
+		}
+	}
+}
+
+// A connection has the memory for one parked read, so a second read must not take it.
+func TestConcurrentReadsKeepTheirBuffers(t *testing.T) {
+	onConns(t, func(t *testing.T, own *ringtail.Host, connect connector) {
+		c, far := connect()
+		c.SetDeadline(patience())
+		var buffers [2][1]byte
+		var readers sync.WaitGroup
+		for i := range buffers {
+			readers.Go(func() {
+				if n, err := c.Read(buffers[i][:]); n != 1 {
+					t.Errorf("read %d returns %d, %v", i, n, err)
+				}
+			})
+			testenv.WaitUntil(t, "the read waits", func() bool { return own.Stats().Waiting > i })
+		}
+		must(far.Write([]byte("ab")))
+		readers.Wait()
+		if buffers != [2][1]byte{{'a'}, {'b'}} {
+			t.Errorf("the reads have got %q", buffers)
+		}
+	})
 }

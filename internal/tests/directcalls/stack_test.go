@@ -7,13 +7,13 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/base/prefetch"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// Growing the stack of a new goroutine would take a quarter of a short connection's time. A call may
-// always take a slower path, so the test needs only one connection whose calls have fit.
+// Growing the stack of a new goroutine would take a quarter of a short connection's time.
 func TestFirstReadDoesNotGrowTheStack(t *testing.T) {
 	if testenv.Race || testing.CoverMode() != "" || runtime.GOARCH != "amd64" {
 		t.Skip("frames have other sizes in this build")
@@ -28,18 +28,23 @@ func TestFirstReadDoesNotGrowTheStack(t *testing.T) {
 		}
 		return
 	}
-	own, peer := openPair(t, 1)
+	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: 1})
 	connect := connectTo(own, peer, ownAddr)
-	testenv.WaitUntil(t, "a first Read fits into the stack", func() bool {
+	var conns [20]*api.Conn
+	for i := range conns {
 		far, c := connect()
-		defer far.Close()
-		defer c.Close()
 		must(far.Write([]byte("request")))
 		testenv.WaitUntil(t, "the request arrives", func() bool { return tcpInfo(c).BytesReceived > 0 })
+		conns[i] = c
+	}
+	stopPollers()
+	for i, c := range conns {
 		fits := make(chan bool)
 		go readOnNewStack(c, make([]byte, 64), fits)
-		return <-fits
-	})
+		if !<-fits {
+			t.Errorf("the first Read of connection %d has grown the stack", i)
+		}
+	}
 }
 
 // readOnNewStack reports whether the stack has stayed in its place.
