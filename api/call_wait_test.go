@@ -226,23 +226,6 @@ func TestPollingRunsATurn(t *testing.T) {
 	c.SGA.Free()
 }
 
-func TestSpin(t *testing.T) {
-	d := newTurnerStub()
-	l := api.New(d, api.Config{Spin: 5})
-	defer l.Exit()
-	qd := must1(l.Socket(api.TCP))
-	d.hold = true
-	pop := must1(l.Pop(qd))
-	var wg sync.WaitGroup
-	wg.Go(func() { wait(t, l, pop).SGA.Free() })
-	<-d.sleeps
-	if n := d.turns.Load(); n != 5 {
-		t.Errorf("%d turns before the sleep, want 5", n)
-	}
-	d.finish(nil)
-	wg.Wait()
-}
-
 // An op allocates nothing in the steady state.
 func TestNoAllocations(t *testing.T) {
 	if testenv.Race {

@@ -204,9 +204,8 @@ func hostsOnBadWire(t *rapid.T) (hosts [2]*modelHost) {
 			Interfaces: []stack.Interface{{Device: dev, Addrs: []netip.Prefix{prefix}}},
 			ReadBuffer: 64 << 10, WriteBuffer: 64 << 10, // many pushes find the window closed
 		}))
-		spin := rapid.SampledFrom([]int{0, 0, 3}).Draw(t, "spin")
 		ready[i] = host
-		hosts[i] = &modelHost{lib: api.New(host, api.Config{Strict: true, Spin: spin}), addr: prefix.Addr(), duplicates: faults.Dup > 0, left: func() (all []any) {
+		hosts[i] = &modelHost{lib: api.New(host, api.Config{Strict: true}), addr: prefix.Addr(), duplicates: faults.Dup > 0, left: func() (all []any) {
 			s := host.Stats()
 			for _, c := range s.Conns {
 				all = append(all, c)

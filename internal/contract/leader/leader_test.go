@@ -59,7 +59,7 @@ func newPolledGroup(t *testing.T, open bool) (g *Group, d *device) {
 func wait(g *Group) (w *Waiter, done chan error) {
 	w, done = new(Waiter), make(chan error, 1)
 	w.Reset()
-	go func() { done <- g.Wait(context.Background(), w, 0) }()
+	go func() { done <- g.Wait(context.Background(), w) }()
 	synctest.Wait()
 	return w, done
 }
@@ -199,7 +199,7 @@ func TestWaiterThatParksLeavesThePollerLeading(t *testing.T) {
 		g, _ := newPolledGroup(t, true)
 		w := &Waiter{Parks: true}
 		w.Reset()
-		go g.Wait(t.Context(), w, 0)
+		go g.Wait(t.Context(), w)
 		if !leads(g, &g.poller) || g.TakeWoken() {
 			t.Error("the poller has lost its role, or a goroutine counts as woken")
 		}
