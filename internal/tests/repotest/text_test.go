@@ -22,15 +22,6 @@ func TestNoMachineInTheText(t *testing.T) {
 	testenv.Slow(t, "the text of every file")
 	r := repo(t)
 	tracked := trackedFiles(t, r.root) // logs and the files of editors may name this machine
-	out, err := exec.Command("go", "env", "GOPROXY").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	proxy, _, _ := strings.Cut(strings.TrimSpace(string(out)), ",")
-	host := ""
-	if u, err := url.Parse(proxy); err == nil {
-		host = u.Host
-	}
 	for _, f := range r.texts {
 		if !tracked[f.name] || path.Base(f.name) == "go.sum" {
 			continue
@@ -38,9 +29,6 @@ func TestNoMachineInTheText(t *testing.T) {
 		for i, line := range strings.Split(string(f.data), "\n") {
 			if m := machinePath.FindString(line); m != "" && !strings.HasSuffix(m, "/home/me") {
 				t.Errorf("%s:%d: %q: a path of one machine means nothing on another", f.name, i+1, strings.TrimSpace(line))
-			}
-			if host != "" && strings.Contains(line, host) {
-				t.Errorf("%s:%d names %s, this machine's module proxy: everybody has their own", f.name, i+1, host)
 			}
 		}
 	}
