@@ -197,7 +197,11 @@ func TestConfigErrors(t *testing.T) {
 		{"MTU 20", func(d hal.Device) Config { return Config{Interfaces: []Interface{{Device: d, MTU: 20}}} }, "must be from 68 to 1500"},
 		{"MTU of IPv6", func(d hal.Device) Config {
 			return Config{Interfaces: []Interface{{Device: d, MTU: 1000, Addrs: []netip.Prefix{netip.MustParsePrefix("fd00::1/64")}}}}
-		}, "must be from 1280"},
+		}, "IPv6 needs at least 1280"},
+		{"device's MTU too small for IPv6", func(hal.Device) Config {
+			d, _, _ := loopback.Pair(loopback.Config{MTU: 1200})
+			return Config{Interfaces: []Interface{{Device: d, SLAAC: true}}}
+		}, "MTU 1200: IPv6 needs at least 1280: raise the MTU"},
 		{"multicast address", func(d hal.Device) Config {
 			return Config{Interfaces: []Interface{{Device: d, Addrs: []netip.Prefix{netip.MustParsePrefix("224.0.0.1/24")}}}}
 		}, "not an address of a host"},
