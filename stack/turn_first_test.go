@@ -194,7 +194,7 @@ func TestSpinEndsAndLooksAlone(t *testing.T) {
 	}
 }
 
-// On a real device, EOF completes a waiting pop without an op. It must not overtake the last bytes,
+// In real time, EOF completes a waiting pop without an op. It must not overtake the last bytes,
 // nor stand in for a reset.
 func TestWaitingPopGetsTheEndOfItsStream(t *testing.T) {
 	p := newQuietPair(t)

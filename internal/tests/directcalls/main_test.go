@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // The host under test and its peer listen on these addresses.
 const ownAddr, peerAddr = "10.0.0.3:7", "10.0.0.1:7"
 
-// A polledDevice counts as a real one, because its queues have to be polled.
+// A polledDevice counts as a NIC, because its queues have to be polled.
 type polledDevice struct {
 	hal.Device
 	onLook func() // is called by a poller that waits for frames
