@@ -46,14 +46,15 @@ type device struct {
 	network    *netwatch.NetworkWatch // nil unless the device shares the kernel's addresses
 	notified   bool                   // that the interface is gone; only watch's goroutine uses it
 
-	mu          sync.Mutex      // guards the fields below, and keeps the sockets open
-	nl          *netlink.Handle // in the namespace of the interface
+	mu          sync.Mutex           // guards the fields below, and keeps the sockets open
+	nl          *netlink.Handle      // in the namespace of the interface
+	forwarding  *netwatch.Forwarding // likewise
 	closed      bool
 	kernel      hal.MAC          // the interface's address
 	claims      netif.AddrClaims // our IP addresses
 	ownAddrs    []netip.Addr     // the host's addresses, unless it shares the kernel's
 	local       hal.Local        // of the last SetLocal that has succeeded, as a result of netif.CloneLocal
-	conflict    string           // the warning that the kernel has taken one of ownAddrs
+	conflict    string           // the warning that the kernel has taken or forwards one of ownAddrs
 	rules       filterRules      // of the sockets' filters
 	replaceable int              // length of the longest filter that attachReplaceable has tested
 	members     map[hal.MAC]bool // addresses that the interface receives for us
@@ -213,6 +214,7 @@ func (d *device) release() (err error, first bool) {
 		d.stallCheck.Stop()
 	}
 	d.nl.Close()
+	d.forwarding.Close()
 	d.claims.Close()
 	if err = forAllQueues(d.queues, (*queue).close); err != nil {
 		err = fmt.Errorf("packet: close interface %s: %w", d.ifname, err)

@@ -206,7 +206,8 @@ func (i *inspection) route() hal.Fact {
 // forwarding reports whether the kernel forwards what arrives at the interface.
 func (i *inspection) forwarding() hal.Fact {
 	return i.sysctls("forwarding", "the kernel would forward this host's packets",
-		"net/ipv4/conf/"+i.LinkAttrs.Name+"/forwarding", "net/ipv6/conf/all/forwarding")
+		"net/ipv4/conf/"+i.LinkAttrs.Name+"/forwarding", "net/ipv6/conf/all/forwarding",
+		"net/ipv6/conf/"+i.LinkAttrs.Name+"/force_forwarding")
 }
 
 // proxyARP reports whether the kernel answers ARP requests for other stations.

@@ -9,27 +9,33 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/netwatch"
 )
 
-// subscribe subscribes to the changes of interfaces and routes, in the namespace of the calling
-// thread. A packet socket reports once that its interface went down, and reports nothing if the
+// subscribe subscribes to the changes of interfaces, routes and forwarding, in the namespace of the
+// calling thread. A packet socket reports once that its interface went down, and reports nothing if the
 // interface is deleted after that. A host that only waits for clients would wait for ever.
 func subscribe() (*netwatch.Subscription, error) {
-	s, err := netwatch.Subscribe(unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE)
+	s, err := netwatch.Subscribe(unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE,
+		unix.RTNLGRP_IPV4_NETCONF, unix.RTNLGRP_IPV6_NETCONF)
 	if err != nil {
 		return nil, fmt.Errorf("netlink: changes of interfaces: %w", err)
 	}
 	return s, nil
 }
 
-// kernelChanged handles a notification. Of the routes, only those of type local matter. The kernel
-// has such a route for each of its addresses.
+// kernelChanged handles a notification.
 func (d *device) kernelChanged(m syscall.NetlinkMessage) {
-	const routeType = 7 // the offset of rtmsg.rtm_type
-	switch {
-	case m.Header.Type != unix.RTM_NEWROUTE && m.Header.Type != unix.RTM_DELROUTE:
+	switch m.Header.Type {
+	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
+		// A router has too many routes to check after each. The default route matters, and so do
+		// those of a special type: the kernel has a local route for each of its addresses.
+		const prefixLen, routeType = 1, 7 // the offsets of rtm_dst_len and rtm_type
+		if len(m.Data) > routeType && (m.Data[prefixLen] == 0 || m.Data[routeType] != unix.RTN_UNICAST) {
+			d.routingChanged()
+		}
+	case unix.RTM_NEWNETCONF, unix.RTM_DELNETCONF:
+		d.routingChanged()
+	default:
 		d.failover.Notice(m, d.index)
 		d.linkChanged()
-	case len(m.Data) > routeType && m.Data[routeType] == unix.RTN_LOCAL:
-		d.localRoutesChanged()
 	}
 }
 
@@ -39,5 +45,5 @@ func (d *device) TakeEvents() []string { return d.failover.TakeEvents() }
 // notificationsLost checks the state that kernelChanged might have missed. A failover stays lost.
 func (d *device) notificationsLost() {
 	d.linkChanged()
-	d.localRoutesChanged()
+	d.routingChanged()
 }

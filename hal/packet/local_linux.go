@@ -15,8 +15,8 @@ import (
 // and makes the interface receive for our groups. It refuses the kernel's own addresses, and also
 // ports, which would share an address with the kernel: the kernel gets all packets that we get, and
 // would reset connections that it does not know. For the same reason it refuses the addresses of
-// another device on this interface. None of this applies to a device that shares the kernel's
-// addresses.
+// another device on this interface. An address whose packets the kernel would forward out of another
+// interface gives EADDRNOTAVAIL. None of this applies to a device that shares the kernel's addresses.
 func (d *device) SetLocal(l hal.Local) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -37,6 +37,9 @@ func (d *device) SetLocal(l hal.Local) error {
 		return d.joinUnlisted(group, l)
 	}
 	if err := d.checkAddrs(l.Addrs); err != nil {
+		return err
+	}
+	if err := d.checkForwarding(l.Addrs); err != nil {
 		return err
 	}
 	if err := d.claims.Set(l.Addrs); err != nil {

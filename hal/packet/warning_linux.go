@@ -10,7 +10,8 @@ import (
 
 // The kernel receives every packet that a packet socket receives. So it disturbs a host that has an
 // address of its own, if it forwards the host's packets or takes them for its own. These are
-// warnings and no errors, because a rule of the firewall can keep the packets from the kernel.
+// warnings and no errors, because a rule of the firewall can keep the packets from the kernel. Only
+// forwarding to another network is an error, because nothing else would show that leak.
 
 // startWarning returns the warnings about the settings of the interface when it is opened.
 func (i *inspection) startWarning() string {
@@ -35,10 +36,10 @@ func (i *inspection) localRoutesWarning() string {
 		"that uses such an address as its own: share the address with --addr kernel", strings.Join(routes, ", "))
 }
 
-// updateConflict checks whether the kernel has taken one of the host's own addresses. The caller
-// holds d.mu.
+// updateConflict checks whether the kernel has taken one of the host's own addresses, or has
+// begun to forward its packets to another network. The caller holds d.mu.
 func (d *device) updateConflict() {
-	d.conflict = ""
+	d.conflict = d.forwardingProblem(d.ownAddrs)
 	for _, addr := range d.ownAddrs {
 		if isRoutable(addr) && kernelAccepts(d.nl, addr) {
 			d.conflict = fmt.Sprintf("the kernel also answers for %v, and resets the host's connections: "+
@@ -54,8 +55,8 @@ func isRoutable(addr netip.Addr) bool {
 	return addr.Unmap().Is4() || !addr.IsLinkLocalUnicast()
 }
 
-// localRoutesChanged is called after the kernel has gained or lost an address or a local route.
-func (d *device) localRoutesChanged() {
+// routingChanged is called after a change of the kernel that updateConflict may depend on.
+func (d *device) routingChanged() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed || len(d.ownAddrs) == 0 {

@@ -81,6 +81,16 @@ func attributes(b []byte) iter.Seq2[uint16, []byte] {
 	}
 }
 
+// attribute returns the value of the first attribute of a type in b, or nil.
+func attribute(b []byte, wanted uint16) []byte {
+	for kind, value := range attributes(b) {
+		if kind == wanted {
+			return value
+		}
+	}
+	return nil
+}
+
 // records yields the records in b. A record begins with its length in 16 bits, has at least
 // headerLen bytes, and is padded to a multiple of four bytes.
 func records(b []byte, headerLen int) iter.Seq[[]byte] {

@@ -33,10 +33,5 @@ func isMarkRule(m []byte) bool {
 	if len(m) < sizeofRuleHeader || m[0] != unix.AF_INET && m[0] != unix.AF_INET6 {
 		return false
 	}
-	for kind, value := range attributes(m[sizeofRuleHeader:]) {
-		if kind == unix.FRA_FWMASK {
-			return uint32Of(value) != 0
-		}
-	}
-	return false
+	return uint32Of(attribute(m[sizeofRuleHeader:], unix.FRA_FWMASK)) != 0
 }

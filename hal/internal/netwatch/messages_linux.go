@@ -102,8 +102,8 @@ func parseRoute(m []byte) route {
 		case unix.RTA_PREFSRC:
 			r.src = addrOf(value)
 		case unix.RTA_METRICS:
-			r.mtu = metricOf(value, unix.RTAX_MTU)
-			r.advMSS = metricOf(value, unix.RTAX_ADVMSS)
+			r.mtu = int(uint32Of(attribute(value, unix.RTAX_MTU)))
+			r.advMSS = int(uint32Of(attribute(value, unix.RTAX_ADVMSS)))
 		case unix.RTA_ENCAP:
 			r.encapsulated = true
 		}
@@ -114,14 +114,4 @@ func parseRoute(m []byte) route {
 // isLocalOn reports whether the route gives addresses to the interface with an index.
 func (r route) isLocalOn(index int) bool {
 	return r.kind == unix.RTN_LOCAL && r.table == unix.RT_TABLE_LOCAL && r.index == index
-}
-
-// metricOf returns one of the metrics of a route, or zero.
-func metricOf(metrics []byte, wanted uint16) int {
-	for kind, value := range attributes(metrics) {
-		if kind == wanted {
-			return int(uint32Of(value))
-		}
-	}
-	return 0
 }

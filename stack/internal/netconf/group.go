@@ -52,8 +52,8 @@ func (i *iface) countGroup(group netip.Addr, delta int) error {
 }
 
 // resteer calls steer and logs an error, for callers that cannot handle it. If the device refuses
-// the first address from DHCP or SLAAC because another host on this machine has the address, Ready
-// fails.
+// the first address from DHCP or SLAAC because another host on this machine has the address, or
+// because the kernel would forward its packets, Ready fails.
 func (i *iface) resteer() {
 	err := i.steer()
 	if err != nil {
@@ -63,7 +63,7 @@ func (i *iface) resteer() {
 	if i.dhcp != nil {
 		i.dhcp.foreign = inUse
 	}
-	if inUse {
+	if inUse || errors.Is(err, syscall.EADDRNOTAVAIL) {
 		i.m.readiness.fail(requirement{nic: i.id, kind: needLease}, err)
 		i.m.readiness.fail(requirement{nic: i.id, kind: needAdvertised}, err)
 	}
