@@ -183,7 +183,7 @@ func TestOptionsThatTheHostLacksAreReported(t *testing.T) {
 		{unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, ints(2), nil, ""},
 		{unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, ints(3), unix.ENODEV, "fails"},
 		{unix.SOL_SOCKET, unix.SO_MARK, ints(1), nil, "SO_MARK has no effect"},
-		{unix.SOL_IP, unix.IP_MULTICAST_ALL, ints(0), nil, "IP_MULTICAST_ALL has no effect"},
+		{unix.SOL_IP, unix.IP_TRANSPARENT, ints(1), nil, "IP_TRANSPARENT has no effect"},
 		{unix.SOL_TCP, 999, ints(1), nil, "999 of level 6 has no effect"},
 		{unix.SOL_TCP, unix.TCP_QUICKACK, ints(0), nil, ""},
 		{unix.SOL_SOCKET, unix.SO_TYPE, ints(1), unix.ENOPROTOOPT, ""},

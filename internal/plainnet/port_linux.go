@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 )
 
 // ports lists the ports of a process.
@@ -51,9 +53,11 @@ func (t *ports) join(ctx context.Context, b binding, reuse bool) (any, error) {
 	if b.address.Addr().IsUnspecified() { // 0.0.0.0 and :: are the same
 		b.address = netip.AddrPortFrom(netip.IPv4Unspecified(), b.address.Port())
 	}
+	var filter optiontable.GroupFilter
+	b.config.Options, filter = splitGroupFilter(b.config.Options)
 	for _, p := range t.reusable {
 		if reuse && p.network == b.network && p.address == b.address {
-			return p.joinFurther(ctx, b)
+			return p.joinFurther(ctx, b, filter)
 		}
 	}
 	var cores portCores
@@ -69,7 +73,7 @@ func (t *ports) join(ctx context.Context, b binding, reuse bool) (any, error) {
 	if reuse {
 		t.reusable = append(t.reusable, p)
 	}
-	m := p.newMember(nil)
+	m := p.newMember(nil, filter)
 	for _, s := range append([]io.Closer{p.host}, p.kernel...) {
 		if l, ok := s.(net.Listener); ok {
 			go p.accept(l)
@@ -81,7 +85,7 @@ func (t *ports) join(ctx context.Context, b binding, reuse bool) (any, error) {
 }
 
 // joinFurther returns a further member of the port. The caller holds the lock of the table.
-func (p *port) joinFurther(ctx context.Context, b binding) (any, error) {
+func (p *port) joinFurther(ctx context.Context, b binding, filter optiontable.GroupFilter) (any, error) {
 	socket, isNew, err := p.cores.next(ctx, b)
 	if err != nil {
 		return nil, err
@@ -89,7 +93,7 @@ func (p *port) joinFurther(ctx context.Context, b binding) (any, error) {
 	if isNew {
 		go p.receive(socket)
 	}
-	return p.newMember(socket), nil
+	return p.newMember(socket, filter), nil
 }
 
 func openPort(ctx context.Context, b binding) (*port, error) {
@@ -125,6 +129,7 @@ func (p *port) leave(m *member) {
 	defer t.mu.Unlock()
 	members := slices.DeleteFunc(slices.Clone(*p.members.Load()), func(other *member) bool { return other == m })
 	p.members.Store(&members)
+	_ = p.releaseGroups(m.groups.remove(func(netip.Addr) bool { return true })) // m is closed either way
 	if len(members) == 0 {
 		t.reusable = slices.DeleteFunc(t.reusable, func(other *port) bool { return other == p })
 		p.end(net.ErrClosed)

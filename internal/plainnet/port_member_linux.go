@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 )
 
 // A member is a socket of the program on a port. It has its own read deadline, and can be closed alone.
@@ -16,6 +18,7 @@ type member struct {
 	closed atomic.Bool
 
 	datagrams *datagramQueue // nil for TCP
+	groups    memberGroups
 
 	mu      sync.Mutex
 	timer   *time.Timer
@@ -24,8 +27,8 @@ type member struct {
 
 // newMember returns a new *sharedListener or *sharedPacketConn. own is the UDP socket of the member's
 // core, or nil for the port's first socket. The caller holds the lock of the table.
-func (p *port) newMember(own *hostPacketConn) any {
-	m := &member{port: p, stopped: make(chan struct{})}
+func (p *port) newMember(own *hostPacketConn, filter optiontable.GroupFilter) any {
+	m := &member{port: p, groups: memberGroups{filter: filter}, stopped: make(chan struct{})}
 	var shared any = &sharedListener{m}
 	if c, ok := p.host.(*hostPacketConn); ok {
 		m.datagrams = &datagramQueue{ready: make(chan struct{}, 1)}

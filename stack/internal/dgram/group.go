@@ -45,10 +45,12 @@ func (s *Socket) Join(group netip.Addr) error {
 		leave()
 		return err
 	}
+	entry := s.set.directory.AddGroup(m.group)
+	s.set.lockQueues()
+	defer s.set.unlockQueues()
 	if s.groups == nil {
 		s.groups = map[membership]func() error{}
 	}
-	entry := s.set.directory.AddGroup(m.group)
 	s.groups[m] = func() error {
 		s.set.directory.Remove(entry)
 		return leave()
@@ -78,8 +80,15 @@ func (s *Socket) forgetGroup(m membership) error {
 		delete(members, m)
 	}
 	leaveDevice := s.groups[m]
+	s.set.lockQueues()
 	delete(s.groups, m)
+	s.set.unlockQueues()
 	return leaveDevice()
+}
+
+// filtersOut reports whether optiontable.MulticastAll keeps a datagram from the socket.
+func (s *Socket) filtersOut(nic tcpip.NICID, to netip.Addr) bool {
+	return s.filter.NeedsMembership(to) && s.groups[membership{nic: nic, group: to}] == nil
 }
 
 // leaveGroups ends all memberships, in the order of their interfaces and addresses. Closing the
