@@ -53,6 +53,13 @@
 // net.Interfaces does not open the device, so it shows an address from DHCP only after the first socket
 // has been opened.
 //
+// # In a tunnel
+//
+// On wireguard:, a socket of package syscall or an inherited one can connect, send and listen only where
+// package net would use the kernel too: on loopback, in another network namespace, or as RINGTAIL_KERNEL
+// lists. Other calls fail with a warning. Ringtail cannot stop the sockets that it does not see, the
+// clients of a socket that is already listening, or a connection that an earlier init function makes.
+//
 // # Options
 //
 // Each UDP socket with SO_REUSEPORT holds up to 2,048 unread datagrams or 4 MiB, and a dial cannot use
@@ -74,6 +81,7 @@ package autohost
 import (
 	"errors"
 	"os"
+	"strings"
 
 	"github.com/ringtail-net/ringtail"
 	_ "github.com/ringtail-net/ringtail/hal/wgquick" // an unchanged program cannot import it
@@ -82,7 +90,8 @@ import (
 )
 
 func init() {
-	if spec := settings.Spec(os.Getenv(ringtail.EnvName("hal"))); spec == "" || spec == "kernel:" {
+	spec := settings.Spec(os.Getenv(ringtail.EnvName("hal")))
+	if spec == "" || spec == "kernel:" {
 		if warning := warningWithoutDevice(); warning != "" {
 			warn(errors.New(warning))
 		}
@@ -94,10 +103,15 @@ func init() {
 		os.Exit(2)
 	}
 	p := newProgram(overlay)
+	// The policy cannot tell, because a mistake in any variable resets it.
+	p.sockets.Machine.IsTunnel = strings.HasPrefix(spec, "wireguard:")
 	plainnet.Install(func() *plainnet.Host {
 		if p.machine.hasCaller() {
 			return nil
 		}
 		return &p.sockets
 	})
+	if p.sockets.Machine.IsTunnel {
+		overlay.RingtailConfine()
+	}
 }

@@ -52,6 +52,16 @@ func (h *Host) callerIsElsewhere() bool {
 	return false
 }
 
+// socketIsElsewhere reports whether a socket of the kernel belongs to another network namespace than
+// the host. If the kernel cannot tell, the calling thread decides.
+func (h *Host) socketIsElsewhere(fd int) bool {
+	cookie, err := unix.GetsockoptUint64(fd, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE)
+	if home := h.home.get(); err == nil && home.cookie != 0 {
+		return cookie != home.cookie
+	}
+	return h.callerIsElsewhere()
+}
+
 func namespaceInode() (uint64, error) {
 	var stat unix.Stat_t
 	err := unix.Stat("/proc/thread-self/ns/net", &stat)

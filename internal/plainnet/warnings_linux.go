@@ -13,7 +13,7 @@ type warnings struct {
 	printed sync.Map // a set of warning values
 
 	// These count the sockets of the kernel that were reported.
-	bound, connected atomic.Int32
+	bound, connected, refused atomic.Int32
 
 	udpServers atomic.Int64 // counts those that the host has taken
 }
@@ -37,8 +37,8 @@ func (h *Host) warn(format, subject string) bool {
 	return !isOld
 }
 
-// maxBypasses limits the warnings of reportBypass, because a client may connect to any number of peers.
-// Bound sockets are counted apart, so that connections cannot hide a listener.
+// maxBypasses limits the warnings about sockets of the kernel, because a client may connect to
+// any number of peers. Bound sockets are counted apart, so that connections cannot hide a listener.
 const maxBypasses = 16
 
 // reportBypass warns of a socket that uses the kernel's interfaces although package net runs on the
@@ -56,8 +56,12 @@ func (h *Host) reportBypass(protocol string, address netip.AddrPort, connected b
 	}
 	const format = "the %s bypasses the host and uses the kernel's interfaces: it was created with " +
 		"package syscall, inherited, or opened before Ringtail was initialized"
-	printed := h.warn(format, fmt.Sprintf("%s socket %s %v", protocol, relation, address))
-	if printed && reported.Add(1) == maxBypasses {
+	h.warnOfSocket(reported, format, fmt.Sprintf("%s socket %s %v", protocol, relation, address))
+}
+
+// warnOfSocket is warn for the first maxBypasses sockets of a kind, which reported counts.
+func (h *Host) warnOfSocket(reported *atomic.Int32, format, subject string) {
+	if reported.Load() < maxBypasses && h.warn(format, subject) && reported.Add(1) == maxBypasses {
 		h.Machine.Warn(errors.New("further sockets of this kind are not reported"))
 	}
 }

@@ -95,6 +95,12 @@ func execute(words []string) (string, error) {
 		return "ok", opened[len(opened)-1].(net.Conn).Close()
 	case "lookup": // NAME
 		return lookup(words[1])
+	case "lookup-at": // SERVER NAME
+		return lookupAt(words[1], words[2])
+	case "servers":
+		return dialedServers(), nil
+	case "syscall": // CALL LOCAL PEER
+		return "ok", useSyscall(words[1], words[2], words[3])
 	case "records": // NAME
 		return records(words[1]), nil
 	case "text": // NAME
