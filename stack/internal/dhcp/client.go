@@ -195,6 +195,9 @@ func (c *Client) Reattach(now time.Time) Step {
 	return c.Tick(now)
 }
 
+// SetMAC changes the client's MAC address. Servers know the client by its ID, so it keeps its lease.
+func (c *Client) SetMAC(mac [6]byte) { c.cfg.MAC = mac }
+
 // giveUp ends the use of the lease and returns Lost. It returns None if no lease is in use.
 func (c *Client) giveUp() Event {
 	if !c.inUse {

@@ -97,5 +97,5 @@ func (c *Classifier) isLease(h *offload.Headers, frame []byte) bool {
 	const chaddr = 28 // the offset of the client's MAC address (RFC 2131, section 2)
 	message := frame[h.Payload:]
 	return len(message) >= chaddr+len(hal.MAC{}) &&
-		slices.Contains(c.Directory.dhcpClients, hal.MAC(message[chaddr:]))
+		slices.Contains(*c.Directory.dhcpClients.Load(), hal.MAC(message[chaddr:]))
 }

@@ -37,9 +37,6 @@ import (
 type Config struct {
 	// Conns lists the TCP connections. It is nil on a host with one core.
 	Conns *ConnSet
-
-	// DHCPClients has the MAC address of each DHCP client. A client receives without a socket.
-	DHCPClients []hal.MAC
 }
 
 // A Directory lists what the cores of a host receive. It is safe for concurrent use. A nil
@@ -51,7 +48,7 @@ type Directory struct {
 	conns       *ConnSet
 	neighbors   set
 	gateways    atomic.Pointer[[]netip.Addr]
-	dhcpClients []hal.MAC
+	dhcpClients atomic.Pointer[[]hal.MAC]
 	incomplete  atomic.Bool
 
 	// mu guards users, and serializes the changes of ports and sockets. No other lock is taken
@@ -63,16 +60,20 @@ type Directory struct {
 // New returns an empty Directory.
 func New(cfg Config) *Directory {
 	d := &Directory{
-		secret:      [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()},
-		conns:       cfg.Conns,
-		neighbors:   newSet(neighborBuckets),
-		dhcpClients: cfg.DHCPClients,
-		users:       map[address]int{},
+		secret:    [4]uint64{rand.Uint64(), rand.Uint64(), rand.Uint64(), rand.Uint64()},
+		conns:     cfg.Conns,
+		neighbors: newSet(neighborBuckets),
+		users:     map[address]int{},
 	}
 	d.resizeSockets()
 	d.SetGateways(nil)
+	d.SetDHCPClients(nil)
 	return d
 }
+
+// SetDHCPClients records the MAC addresses of the host's DHCP clients, which receive without a
+// socket. The Directory keeps the slice.
+func (d *Directory) SetDHCPClients(macs []hal.MAC) { d.dhcpClients.Store(&macs) }
 
 // MarkIncomplete records that the host may receive packets for which it has no entry, for example
 // because it intercepts connections. From then on every packet is wanted.
