@@ -16,8 +16,8 @@ func debianPackage(driver, version string) string {
 	if unicode.IsDigit(rune(name[len(name)-1])) {
 		name += "-"
 	}
-	var year, month int
-	if _, err := fmt.Sscanf(version, "DPDK %d.%d", &year, &month); err != nil {
+	year, month := parseVersion(version)
+	if year == 0 {
 		return "'" + name + "*'"
 	}
 	// The name ends with the version of the ABI. Each November's release begins the ABI of the next year.
@@ -25,4 +25,12 @@ func debianPackage(driver, version string) string {
 		year++
 	}
 	return fmt.Sprint(name, year)
+}
+
+// parseVersion returns the release in a result of linkedVersion, or zeros.
+func parseVersion(version string) (year, month int) {
+	if _, err := fmt.Sscanf(version, "DPDK %d.%d", &year, &month); err != nil {
+		return 0, 0
+	}
+	return year, month
 }

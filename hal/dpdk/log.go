@@ -103,8 +103,10 @@ func (l *logPipe) keep(level int, line string) {
 	l.linesMu.Lock()
 	defer l.linesMu.Unlock()
 	// EAL warns about each size of hugepages of which there are none, even if it uses another size.
-	// A bond with LACP always warns that it needs regular bursts.
-	isRoutine := strings.Contains(line, "hugepages reported") || strings.Contains(line, "necessary to do TX burst")
+	// A bond with LACP always warns that it needs regular bursts. An igb VF complains whenever
+	// its PF refuses or ignores askPF.
+	isRoutine := strings.Contains(line, "hugepages reported") || strings.Contains(line, "necessary to do TX burst") ||
+		strings.Contains(line, "Unable to set VF vlan")
 	isComplaint := level > 0 && level <= 5 && !isRoutine
 	if isComplaint && !slices.Contains(l.lines, line) {
 		l.lines = append(l.lines, line)

@@ -12,7 +12,7 @@ type nicDriver struct {
 	listsOrAll    bool // its PF ignores the list of groups in all-multicast mode
 	hidesMACError bool // it reports success if its PF refuses a MAC address
 	needsRSSKey   bool // it sets up RSS only when it gets a key
-	hidesReset    bool // a restart of its PF may show only as a loss of the link
+	hidesReset    bool // it may not report a restart of its PF, and has no reset (see nic_igb_vf.go)
 }
 
 // nicDrivers lists the transmit offloads that are used by default, if the port advertises them too.

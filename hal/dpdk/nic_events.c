@@ -57,12 +57,17 @@ int rt_events_begin(uint16_t port, const char *name)
 
 void rt_events_end(uint16_t port, const char *name)
 {
+	if (port == RT_NO_PORT)
+		return;
 	rte_dev_event_callback_unregister(name, record_unplug, &events[port]);
 	for (size_t i = 0; i < RTE_DIM(kinds); i++)
 		rte_eth_dev_callback_unregister(port, kinds[i].type, record, NULL);
 }
 
-unsigned rt_events_take(uint16_t port, unsigned clear) { return atomic_fetch_and(&events[port], ~clear); }
+unsigned rt_events_take(uint16_t port, unsigned clear)
+{
+	return port == RT_NO_PORT ? 0 : atomic_fetch_and(&events[port], ~clear);
+}
 
 static int (*manage_timers)(void);
 

@@ -23,14 +23,16 @@ const linkInterval = 100 * time.Millisecond
 type monitor struct {
 	isUp   atomic.Bool
 	resets atomic.Uint64
+	mac    atomic.Pointer[hal.MAC] // that a reset has given to the NIC; nil: it has settings.mac
 
 	stop chan struct{}
 	once sync.Once // closes stop
 	done chan struct{}
 
 	// These fields belong to the goroutine.
-	hadLink   bool
 	lastReset time.Time // when it ended
+	lastAsked time.Time // when the PF of an igb VF was last asked
+	pfRefuses bool      // that PF has refused the request, and would log each further one
 
 	mu     sync.Mutex
 	events []string // for TakeEvents
@@ -72,7 +74,6 @@ func (d *device) updateLink() {
 		isUp = d.queryLink() == hal.LinkUp
 	}
 	d.nic.monitor.isUp.Store(isUp)
-	d.nic.monitor.hadLink = d.nic.monitor.hadLink || isUp
 }
 
 // sleep waits for some time. It returns false at once if the device is being closed.

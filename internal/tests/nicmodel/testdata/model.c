@@ -37,6 +37,8 @@ static struct {
 	int free_thresh;      /* tx_burst frees so many sent buffers if fewer descriptors are left */
 	int full_for;         /* the ring is full for so many milliseconds after each burst */
 	int untrusted;        /* all-multicast mode has no effect, and the MAC address is fixed */
+	int hides_refusal;    /* setting the fixed MAC address seems to succeed */
+	int new_mac;          /* its PF assigns another MAC address, which a reset reveals */
 	int pauses;           /* the ring is full until the first rx_burst */
 	int lists_groups;     /* a longer list of groups is refused */
 	int ignores_list;     /* only all-multicast mode has an effect, as for a group that is not listed */
@@ -68,6 +70,8 @@ static void read_rules(void)
 	READ(free_thresh);
 	READ(full_for);
 	READ(untrusted);
+	READ(hides_refusal);
+	READ(new_mac);
 	READ(pauses);
 	READ(lists_groups);
 	READ(ignores_list);
@@ -93,8 +97,11 @@ static atomic_uint group_count, link_queries, was_polled;
 static int tap, all_multicast, has_mac, ring_size;
 static double started, full_until;
 static struct rte_mbuf *rx_ring[1 << 14];
-static int rx_ring_n, rx_queues, has_queues, was_reset;
+static int rx_ring_n, rx_queues, has_queues, was_reset, filters_vlans;
 static struct settings before_reset;
+
+/* The NIC receives only packets to this address, and sends only packets from it. */
+static struct rte_ether_addr station = {{2, 0, 0, 0, 0, 1}};
 
 struct settings settings = {.mac = {{2, 0, 0, 0, 0, 1}}, .mtu = RTE_ETHER_MTU};
 
@@ -102,7 +109,11 @@ void forget_settings(void)
 {
 	if (!was_reset++)
 		before_reset = settings;
-	settings = (struct settings){.mac = {{2, 0, 0, 0, 0, rule.untrusted ? 1 : 2}}, .mtu = RTE_ETHER_MTU};
+	if (rule.new_mac)
+		station = before_reset.mac = (struct rte_ether_addr){{2, 0, 0, 0, 0, 0x99}};
+	else if (!rule.untrusted)
+		rte_eth_random_addr(station.addr_bytes);
+	settings = (struct settings){.mac = station, .mtu = RTE_ETHER_MTU};
 	settings.key[0] = rx_queues > 1; /* some drivers draw a new key */
 	group_count = has_queues = 0;
 	rte_pktmbuf_free_bulk(rx_ring, rx_ring_n);
@@ -117,7 +128,7 @@ static double now(void)
 	return t.tv_sec + t.tv_nsec / 1e9;
 }
 
-static int has_carrier(void) { return started && now() >= started + rule.carrier_after && !has_no_link; }
+static int has_carrier(void) { return started && now() >= started + rule.carrier_after && !queries_until_link; }
 
 int rte_eal_init(int argc, char **argv)
 {
@@ -138,11 +149,9 @@ int rte_eal_init(int argc, char **argv)
 	return REAL(rte_dev_probe)("net_null0");
 }
 
-int rte_dev_probe(const char *name) { errx(1, "model: the NIC was closed, and is opened again"); }
-
 int rte_eth_dev_get_port_by_name(const char *name, uint16_t *port)
 {
-	*port = 0;
+	*port = port_number;
 	return rule.other_name ? -ENODEV : 0;
 }
 
@@ -170,6 +179,7 @@ int rte_eth_dev_configure(uint16_t port, uint16_t rx, uint16_t tx, const struct 
 	if (rule.power_of_two && !rte_is_power_of_2(rx))
 		return -EINVAL;
 	rx_queues = rx;
+	filters_vlans = !!(c->rxmode.offloads & RTE_ETH_RX_OFFLOAD_VLAN_FILTER);
 	reports_removal = c->intr_conf.rmv;
 	return REAL(rte_eth_dev_configure)(port, rx, tx, &(struct rte_eth_conf){0});
 }
@@ -200,7 +210,9 @@ int rte_eth_rx_queue_setup(uint16_t port, uint16_t queue, uint16_t n, unsigned n
 /* As in iavf, a refusal leaves the port without an address until its next start. */
 int rte_eth_dev_default_mac_addr_set(uint16_t port, struct rte_ether_addr *mac)
 {
-	has_mac = !rule.untrusted;
+	if (!rule.untrusted)
+		station = *mac;
+	has_mac = !rule.untrusted || rule.hides_refusal;
 	if (has_mac)
 		settings.mac = *mac;
 	return has_mac ? 0 : -EIO;
@@ -220,8 +232,11 @@ int rte_eth_dev_set_mtu(uint16_t port, uint16_t mtu)
 
 int rte_eth_dev_vlan_filter(uint16_t port, uint16_t vlan, int on)
 {
-	settings.vlan = vlan;
-	return 0;
+	int r = filters_vlans ? ask_pf() : -ENOSYS;
+
+	if (r == 0 && on)
+		settings.vlan = vlan;
+	return r;
 }
 
 int rte_eth_dev_rss_hash_conf_get(uint16_t port, struct rte_eth_rss_conf *c)
@@ -266,6 +281,7 @@ int rte_eth_link_get_nowait(uint16_t port, struct rte_eth_link *link)
 	if (++link_queries > 30 * (1 + now() - started))
 		errx(1, "model: too many queries of the link, each of which is a command to the firmware");
 	*link = (struct rte_eth_link){.link_status = has_carrier()};
+	note_link_query();
 	return 0;
 }
 
@@ -279,7 +295,7 @@ int rte_eth_stats_get(uint16_t port, struct rte_eth_stats *stats)
 static int passes_filter(const struct rte_ether_addr *to)
 {
 	if (!rte_is_multicast_ether_addr(to))
-		return has_mac;
+		return has_mac && rte_is_same_ether_addr(to, &station);
 	if (rule.no_filter || rte_is_broadcast_ether_addr(to))
 		return 1;
 	if (all_multicast)
@@ -328,6 +344,8 @@ static void to_wire(struct rte_mbuf *m)
 	struct iovec parts[64] = {{&h, sizeof(h)}};
 	int n = 1;
 
+	if (!rte_is_same_ether_addr(&rte_pktmbuf_mtod(m, struct rte_ether_hdr *)->src_addr, &station))
+		return;
 	if (rule.vlan)
 		rte_vlan_strip(m);
 	if (CHECKSUM(m)) {

@@ -19,9 +19,11 @@ extern struct settings settings;
 void forget_settings(void);
 
 /* reset.c */
-extern _Atomic int is_deaf, has_no_link, reports_removal;
+extern _Atomic int is_deaf, queries_until_link, reports_removal, port_number;
 void init_failures(void);
 void count_packet(void);         /* may start the failure */
 void check_use(const char *how); /* for a call that is forbidden during a reset */
+int ask_pf(void);                /* returns the result of a request in the mailbox */
+void note_link_query(void);
 void note_start(void);
 void note_stop(void);

@@ -16,13 +16,15 @@
 static struct {
 	int asks;      /* it logs an error, and requests a reset */
 	int watchdog;  /* it requests the reset from an rte_timer */
-	int loses_pf;  /* it has no reset; its link returns with the second start, and its queues with the third */
+	int loses_pf;  /* it is an igb VF: its PF is down during so many starts, and it is deaf until the next */
 	int recovers;  /* its driver resets it, and must not be called meanwhile */
 	int gives_up;  /* the same, but that fails */
 	int removed;   /* its driver reports a removal, if that was requested */
 	int unplugged; /* VFIO asks for it */
 
 	int at_start;      /* the failure begins when the port starts */
+	int loses_link;    /* the link is down for so many queries, from the failure on */
+	int pf_tags;       /* its PF refuses all requests for VLANs, and logs each */
 	int failed_resets; /* so many resets fail */
 	int reset_hangs;   /* a reset never returns */
 } rule;
@@ -30,8 +32,8 @@ static struct {
 /* The failure begins with this packet, which is in the middle of the first download. */
 #define FATAL_PACKET 20
 
-_Atomic int is_deaf, has_no_link, reports_removal;
-static _Atomic int packets, is_resetting, is_recovering, starts;
+_Atomic int is_deaf, queries_until_link, reports_removal, port_number;
+static _Atomic int packets, is_resetting, is_recovering, starts, refusals;
 static rte_eth_dev_cb_fn callbacks[RTE_ETH_EVENT_MAX];
 static struct rte_timer watchdog;
 
@@ -45,6 +47,8 @@ void init_failures(void)
 	READ(removed);
 	READ(unplugged);
 	READ(at_start);
+	READ(loses_link);
+	READ(pf_tags);
 	READ(failed_resets);
 	READ(reset_hangs);
 	rte_timer_subsystem_init();
@@ -60,7 +64,7 @@ int rte_eth_dev_callback_register(uint16_t port, enum rte_eth_event_type event, 
 static void report(enum rte_eth_event_type event)
 {
 	if (callbacks[event])
-		callbacks[event](0, event, NULL, NULL);
+		callbacks[event](port_number, event, NULL, NULL);
 }
 
 static void end_recovery(void *unused)
@@ -85,7 +89,7 @@ static void fail(void *unused)
 		report(RTE_ETH_EVENT_INTR_RMV);
 	if (rule.unplugged)
 		rte_dev_event_callback_process("0000:ff:1f.7", RTE_DEV_EVENT_REMOVE);
-	has_no_link = rule.loses_pf;
+	queries_until_link = rule.loses_link;
 }
 
 void count_packet(void)
@@ -117,10 +121,25 @@ void note_start(void)
 		fail(NULL);
 	if (rule.watchdog)
 		rte_timer_reset(&watchdog, rte_get_timer_hz() / 10, PERIODICAL, rte_lcore_id(), check_alive, NULL);
-	if (rule.loses_pf && is_deaf) {
-		has_no_link = ++starts < 2;
-		is_deaf = starts < 3;
-	}
+	if (rule.loses_pf && is_deaf)
+		is_deaf = ++starts <= rule.loses_pf;
+	refusals = 0;
+}
+
+void note_link_query(void)
+{
+	if (queries_until_link > 0)
+		queries_until_link--;
+}
+
+/* As Linux does, a PF refuses the first request of a VF that it has forgotten, and ignores the next. */
+int ask_pf(void)
+{
+	if (rule.loses_pf && is_deaf)
+		return refusals++ ? -ETIMEDOUT : -EINVAL;
+	if (rule.pf_tags && ++refusals > 2)
+		errx(1, "model: the refused requests flood the log of the PF");
+	return rule.pf_tags ? -EINVAL : 0;
 }
 
 void note_stop(void)
@@ -144,4 +163,19 @@ int rte_eth_dev_reset(uint16_t port)
 		return -EAGAIN;
 	is_deaf = 0;
 	return 0;
+}
+
+/* Only an igb VF may be opened again. Another port takes its number meanwhile. */
+int rte_dev_probe(const char *name)
+{
+	char devargs[32];
+
+	if (!rule.loses_pf)
+		errx(1, "model: the NIC was closed, and is opened again");
+	is_resetting = 1;
+	forget_settings();
+	if (rule.failed_resets-- > 0)
+		return -EAGAIN;
+	snprintf(devargs, sizeof(devargs), "net_null%d", 100 + port_number++);
+	return REAL(rte_dev_probe)(devargs) ?: REAL(rte_dev_probe)("net_null0");
 }
