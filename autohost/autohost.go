@@ -66,16 +66,15 @@
 // its port. Reading an option that was not set returns Linux's default. In TCP_INFO, the fields that
 // api.TCPInfo lacks are zero.
 //
-// # The drain
+// # The exit
 //
-// When the drain begins, the program's sockets on the kernel are closed too, including its Unix
-// sockets, whose files are not removed. Only the sockets of the device's driver, such as WireGuard's,
-// keep working. Goroutines can still write files, start processes, run C code, and use sockets outside
-// of package net, such as the result of File. If the program must stop all work at once, call
-// syscall.Exit, which skips the drain and loses unsent data.
+// At the exit, the host is closed as by [ringtail.Host.Close]. If that runs out of time, the exit code
+// 0 becomes 125.
 //
-// If the drain gives up on written data, the exit code 0 becomes 125. An accepted connection counts
-// only if the program has closed it, and its client has not vanished.
+// The program's sockets on the kernel are closed first, including its Unix sockets, whose files are not
+// removed. Only the sockets of the device's driver, such as WireGuard's, keep working. Goroutines can
+// still write files, start processes, run C code, and use sockets outside of package net, such as the
+// result of File. If the program must stop all work at once, call syscall.Exit, which loses unsent data.
 package autohost
 
 import (

@@ -21,9 +21,10 @@ import (
 	"unsafe"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/draining"
 )
 
-// ringtail_call executes a call of the program. It returns 0 or an error number.
+// ringtail_call executes a call of the program. It returns 0 or an error number, and for EXIT the status that replaces 0.
 //
 //export ringtail_call
 func ringtail_call(c *C.struct_call) C.int {
@@ -37,10 +38,11 @@ func ringtail_call(c *C.struct_call) C.int {
 		c.thread = C.uintptr_t(cgo.NewHandle(t))
 		return 0
 	case C.EXIT:
-		if err := self.exit(); err != nil {
-			fmt.Fprintf(os.Stderr, "libdemikernel: peers may lack the last bytes at exit: %v; to wait longer, set SO_LINGER and call demi_close\n", err)
+		err := self.exit()
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "libdemikernel: at exit:", err)
 		}
-		return 0
+		return C.int(draining.ExitStatus(err))
 	}
 	err := execute(cgo.Handle(c.thread).Value().(*thread), c)
 	if self.exiting.Load() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/internal/contract/draining"
 )
 
 func environment(spec, addr string) func(string) (string, bool) {
@@ -26,6 +27,13 @@ func TestExitDeliversAClosedQueue(t *testing.T) {
 	})
 }
 
+func TestExitReportsLostData(t *testing.T) {
+	for _, size := range []int64{20_000, 10 << 20} { // a completed push, and a pending one
+		synctest.Test(t, func(t *testing.T) { testExitDelivers(t, size, time.Hour) })
+	}
+}
+
+// testExitDelivers exits while the peer pauses. After a pause of an hour, the data must be reported as lost.
 func testExitDelivers(t *testing.T, size int64, pause time.Duration) {
 	check := func(err error) {
 		t.Helper()
@@ -55,6 +63,12 @@ func testExitDelivers(t *testing.T, size int64, pause time.Duration) {
 
 	conn, err := ln.Accept()
 	check(err)
+	if pause == time.Hour {
+		if err := p.exit(); draining.ExitStatus(err) != 125 {
+			t.Errorf("with %d bytes, the exit returns %v", size, err)
+		}
+		return
+	}
 	read := make(chan struct{})
 	go func() {
 		defer close(read)

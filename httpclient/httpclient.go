@@ -4,10 +4,6 @@
 //	defer web.CloseIdleConnections()
 //	resp, err := web.Get("http://10.77.0.1/")
 //
-// The client keeps idle connections in a pool. The host's Shutdown waits for such a connection for
-// up to 5 s after its last use, and then resets it. Call CloseIdleConnections first to close them
-// at once.
-//
 // This is a separate package, rather than a method of the host, so that programs that only open a
 // host do not link net/http.
 package httpclient

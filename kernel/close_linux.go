@@ -223,13 +223,44 @@ func (s *socket) release(reset bool) {
 }
 
 // abort ends a socket because its transport is closed.
+//
+// If that cuts off a write, a reset would discard the earlier writes too. A client is reset anyway, as
+// on a host's own stack. A dialed peer is reset only once it has those bytes. If the process exits before
+// that, the kernel delivers them and sends a FIN.
 func (s *socket) abort() {
 	cut := s.phase == phaseReset || s.hasWrites()
 	s.end(net.ErrClosed)
-	s.release(cut || s.linger == 0)
+	if cut && s.dialed && s.linger != 0 {
+		s.startReset()
+	} else {
+		s.release(cut || s.linger == 0)
+	}
 	if s.closing != nil {
 		s.finish(s.closing, net.ErrClosed)
 		s.closing = nil
+	}
+}
+
+// resetOnClose makes Close reset all connections.
+func (t *transport) resetOnClose() { t.each(func(s *socket) { s.linger = 0 }) }
+
+// dropLinger keeps the close of c from waiting, as Linux does for a process that exits. A linger of zero stays.
+func dropLinger(c *net.TCPConn) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return
+	}
+	_ = raw.Control(func(fd uintptr) { // fails if the connection is closed already
+		if l, err := unix.GetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER); err == nil && l.Linger != 0 {
+			_ = unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, new(unix.Linger))
+		}
+	})
+}
+
+// limitStall makes the kernel give up on a connection after maxStall, unless it has a user timeout already.
+func limitStall(fd int) {
+	if ms, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT); err == nil && ms == 0 {
+		_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(maxStall.Milliseconds()))
 	}
 }
 

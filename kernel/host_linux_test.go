@@ -40,9 +40,8 @@ func TestStatisticsKeepLocks(t *testing.T) {
 	}
 }
 
-// A regular end of the stream would make the peer take a part of an answer for the whole. So Close resets the
-// connections that the program has accepted, and ends their calls.
-func TestCloseResetsAccepted(t *testing.T) {
+// After a Drain that has run out of time, Close resets the connections that the program has accepted, and ends their calls.
+func TestAbortResetsAccepted(t *testing.T) {
 	for _, multipath := range []bool{false, true} {
 		h, ln := openHost(t)
 		var d net.Dialer
@@ -60,7 +59,7 @@ func TestCloseResetsAccepted(t *testing.T) {
 		if n := len(h.Conns()); n != 2 {
 			t.Errorf("multipath %v: %d sockets, want the listener and its connection", multipath, n)
 		}
-		must(h.Close())
+		abort(h)
 		if _, err := readAll(far); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("multipath %v: the peer found %v", multipath, err)
 		}

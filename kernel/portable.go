@@ -14,6 +14,7 @@ import (
 type portable struct {
 	mu      sync.Mutex // held while ops are completed, but not during a call that can block
 	closed  bool
+	resets  bool // see resetOnClose
 	numbers uint64
 	sockets map[*portableSocket]struct{} // until their close is complete
 	closes  sync.WaitGroup
@@ -67,6 +68,13 @@ func (p *portable) Close() error {
 	p.mu.Unlock()
 	p.closes.Wait()
 	return nil
+}
+
+// resetOnClose makes Close reset all connections.
+func (p *portable) resetOnClose() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.resets = true
 }
 
 func complete(op *api.Op, err error) {

@@ -22,6 +22,7 @@ func (p *portable) Conns() []Conn {
 			c.State = "LISTEN"
 		case s.tcp != nil:
 			c.State = "ESTABLISHED"
+			c.idle = !s.accepted && s.writes.op == nil && s.writes.ops.Len() == 0
 		}
 		all = append(all, c)
 	}

@@ -27,6 +27,7 @@ type portableSocket struct {
 
 	local, peer   netip.AddrPort
 	listening     bool
+	accepted      bool
 	closed        bool
 	writeCut      bool // the close has cut off a write
 	reads, writes direction
@@ -232,7 +233,11 @@ func (s *portableSocket) abort() {
 	}
 	op := api.NewOp()
 	op.Done = (*api.Op).Free
-	s.close(op, -1)
+	if s.p.resets || optiontable.Value(s.options, api.Linger(-1)) == 0 {
+		s.close(op, 0)
+	} else {
+		s.close(op, -1)
+	}
 }
 
 // release closes package net's socket. A close that lingers returns less than a second after end, at

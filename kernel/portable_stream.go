@@ -78,6 +78,7 @@ func (s *portableSocket) accept(op *api.Op) error {
 	}
 	n := s.p.add(s.network)
 	n.options = slices.Clone(s.options)
+	n.accepted = true
 	n.connected(c)
 	op.NewSock, op.Local, op.Peer = n, n.local, n.peer
 	return nil

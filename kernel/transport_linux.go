@@ -150,8 +150,8 @@ func (t *transport) each(f func(*socket)) {
 }
 
 // Close implements api.Transport. Connections are closed as at the end of a process: the
-// kernel still sends the bytes that it has accepted. A connection is reset if a write
-// waits or was cut off, or if its api.Linger is 0.
+// kernel still sends the bytes that it has accepted. A connection is reset if its api.Linger is 0,
+// or if a write waits or was cut off; see socket.abort.
 func (t *transport) Close() error {
 	t.closed.Store(true)
 	t.each((*socket).abort)

@@ -16,7 +16,7 @@ import (
 
 func (s *socket) executeClose(op *api.Op) {
 	s.closing = op
-	unread := s.state == connected && s.stream.Arrived > s.stream.Taken
+	unread := s.hasUnread()
 	linger := time.Duration(optionOf[api.Linger](s))
 	if linger == 0 {
 		s.endOps()

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"errors"
+	"io"
 	"net"
 	"regexp"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
@@ -112,22 +114,30 @@ func idleClients(t *testing.T, cfg Config, dev, far hal.Device, n int) (server, 
 	return server, client, reads
 }
 
-func mustAllBeReset(t *testing.T, reads []flight) {
+// mustAllRead checks that each read has ended with want, which may be io.EOF.
+func mustAllRead(t *testing.T, reads []flight, want error) {
 	t.Helper()
 	synctest.Wait()
 	missed := 0
 	for _, read := range reads {
-		if len(read.done) == 0 || !errors.Is((<-read.done).Err, syscall.ECONNRESET) {
+		if len(read.done) == 0 {
+			missed++
+		} else if r := <-read.done; !errors.Is(r.Err, want) && !(r.EOF && want == io.EOF) {
 			missed++
 		}
 	}
 	if missed > 0 {
-		t.Errorf("%d of %d clients were not reset", missed, len(reads))
+		t.Errorf("%d of %d clients have not read %v", missed, len(reads), want)
 	}
 }
 
-// Every peer gets its reset, wherever that has to wait.
-func TestCloseSendsAllResets(t *testing.T) {
+// Every peer gets its FIN, or the reset of an abort, wherever that has to wait.
+func TestCloseReachesAllPeers(t *testing.T) {
+	t.Run("EOF", func(t *testing.T) { testCloseReachesAllPeers(t, io.EOF) })
+	t.Run("reset", func(t *testing.T) { testCloseReachesAllPeers(t, syscall.ECONNRESET) })
+}
+
+func testCloseReachesAllPeers(t *testing.T, want error) {
 	for name, c := range map[string]struct {
 		cores, queues int
 		waitsFor      string
@@ -159,10 +169,13 @@ func TestCloseSendsAllResets(t *testing.T) {
 					case "neighbor":
 						server.own.do(func() { server.own.st.ClearNeighbors(server.own.links[0].id, iphdr.EtherIPv4) })
 					}
+					if want != io.EOF {
+						friend.Of(server).SkipDelivery()
+					}
 					if err := server.Close(); err != nil {
 						t.Error(err)
 					}
-					mustAllBeReset(t, reads)
+					mustAllRead(t, reads, want)
 				})
 			})
 		})
@@ -180,6 +193,7 @@ func TestCloseCountsUnsentResets(t *testing.T) {
 			dev := &stuck{Device: near}
 			server, client, _ := idleClients(t, cfg, dev, far, 10)
 			drained := startDrain(t, t.Context(), server)
+			friend.Of(server).SkipDelivery()
 			dev.is.Store(true)
 			closed := make(chan error)
 			go func() { closed <- server.Close() }()

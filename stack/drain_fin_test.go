@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/contract/draining"
 )
 
 // A lastClient is the only connection of a server. The client's link can be cut.
@@ -62,13 +63,13 @@ func (c lastClient) drain(t *testing.T, timeout time.Duration) error {
 }
 
 func TestDrainGivesUpOnFin(t *testing.T) {
-	for _, timeout := range []time.Duration{finWait / 2, time.Minute} {
+	for _, timeout := range []time.Duration{draining.FinWait / 2, time.Minute} {
 		forEachLastClient(t, func(t *testing.T, c lastClient) {
 			c.setFaults(t, "drop=100%")
 			closeSocket(t, c.server, c.accepted)
 			began := time.Now()
 			err := c.drain(t, timeout)
-			took, want := time.Since(began), min(timeout, finWait)
+			took, want := time.Since(began), min(timeout, draining.FinWait)
 			if err != nil || took < want || took > want+2*drainPollInterval {
 				t.Errorf("with a timeout of %v, Drain returned %v after %v", timeout, err, took)
 			}
@@ -81,7 +82,7 @@ func TestDrainRetransmitsFin(t *testing.T) {
 		c.setFaults(t, "drop=100%")
 		closeSocket(t, c.server, c.accepted)
 		done := startDrain(t, t.Context(), c.server)
-		time.Sleep(finWait / 4)
+		time.Sleep(draining.FinWait / 4)
 		mustBeDraining(t, done)
 		c.setFaults(t, "off")
 		if err := errors.Join(<-done, c.server.Close()); err != nil {
@@ -113,7 +114,7 @@ func TestDrainReportsDataBeforeFin(t *testing.T) {
 		c.setFaults(t, "drop=100%")
 		await(t, c.server, write(c.server, c.accepted, []byte("x")))
 		closeSocket(t, c.server, c.accepted)
-		err := c.drain(t, 2*finWait)
+		err := c.drain(t, 2*draining.FinWait)
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "1 connection") {
 			t.Errorf("Drain returned %v", err)
 		}
@@ -130,7 +131,7 @@ func TestDrainWaitsForRoomForFin(t *testing.T) {
 		}
 		closeSocket(t, c.server, c.accepted)
 		done := startDrain(t, t.Context(), c.server)
-		time.Sleep(2 * finWait)
+		time.Sleep(2 * draining.FinWait)
 		if state := c.client.Stats().Conns[0].State; len(done) > 0 && state != "CLOSE-WAIT" {
 			t.Fatalf("Drain has returned, and the client is in the state %s", state)
 		}

@@ -6,8 +6,8 @@ enum { LONG = 900 << 10 }; /* fits into the host's buffer */
 static int listener;
 static FILE *errors; /* the program's standard error */
 
-/* start starts the program, and returns the peer's socket. */
-static int start(void)
+/* start starts a program that exits with status, and returns the peer's socket. */
+static int start(int status)
 {
 	WANT((errors = tmpfile()) != NULL, 1);
 	if (fork())
@@ -21,11 +21,13 @@ static int start(void)
 	OK(demi_push(&t, qd, &sga));
 	result(t, DEMI_OPC_PUSH);
 	dup2(fileno(errors), STDERR_FILENO);
-	exit(demi_sgafree(&sga));
+	OK(demi_sgafree(&sga));
+	fputs("goodbye\n", errors); /* stays in the stream's buffer until the very end */
+	exit(status);
 }
 
 /* finish waits for the program, and returns what it has printed. */
-static const char *finish(void)
+static const char *finish(int want)
 {
 	static char text[1000];
 	int status;
@@ -33,7 +35,8 @@ static const char *finish(void)
 	rewind(errors);
 	text[fread(text, 1, sizeof text - 1, errors)] = 0;
 	fputs(text, stderr);
-	OK(status);
+	WANT(WIFEXITED(status) ? WEXITSTATUS(status) : -1, want);
+	WANT(strstr(text, "goodbye") != NULL, 1);
 	return text;
 }
 
@@ -54,15 +57,17 @@ int main(int argc, char *argv[])
 	listener = socket(AF_INET, SOCK_STREAM, 0);
 	OK(bind(listener, (struct sockaddr *)&(struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(7100)}, sizeof(struct sockaddr_in)));
 	OK(listen(listener, 1));
-	read_all(start());
-	OK(strlen(finish()));
+	read_all(start(0));
+	OK(strcmp(finish(0), "goodbye\n"));
 
 	/* The peer reads only after the exit. The kernel still sends the bytes then, but a device does not. */
-	int peer = start();
+	int peer = start(0);
 	if (getenv("LIBOS")) {
-		OK(strlen(finish()));
+		OK(strcmp(finish(0), "goodbye\n"));
 		read_all(peer);
 	} else {
-		WANT(strstr(finish(), "unacknowledged=") != NULL, 1);
+		WANT(strstr(finish(125), "unacknowledged=") != NULL, 1);
+		start(3); /* the status of a program that has failed stays */
+		finish(3);
 	}
 }

@@ -309,12 +309,12 @@ func TestCloseDuringShutdown(t *testing.T) {
 		t.Error(err)
 	}
 	for range 2 {
-		// The second Shutdown may have begun after the connection was reset.
+		// The second Shutdown may have begun after the connection was closed.
 		if err := <-done; err != nil && !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Shutdown of a host that is closed meanwhile: %v", err)
 		}
 	}
-	if _, err := peer.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+	if _, err := peer.Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("the connection: %v", err)
 	}
 }

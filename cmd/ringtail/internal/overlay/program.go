@@ -21,7 +21,7 @@ const (
 	blockProgram = "ringtailBlockProgram(); defer ringtailBlockProgram()"
 )
 
-// program lets package autohost stop the program and drain its host when the process ends.
+// program lets package autohost stop the program and close its host when the process ends.
 var program = part{
 	whole: true,
 	added: map[string][]byte{
