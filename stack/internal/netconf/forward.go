@@ -80,7 +80,7 @@ func (m *Manager) IsForwarded(dst netip.Addr) bool {
 
 // AcceptAny asks the devices to deliver packets for any address, so that the host can intercept
 // them. It fails with EOPNOTSUPP if no device can do that, or if the host forwards such packets
-// itself.
+// itself. The next Apply gives the point-to-point links default routes.
 func (m *Manager) AcceptAny() error {
 	var errs []error
 	for _, i := range m.interfaces {
@@ -100,5 +100,6 @@ func (m *Manager) AcceptAny() error {
 	for _, err := range errs {
 		m.cfg.Log.Warn("packets to other hosts are not intercepted on an interface", "host", m.cfg.Name, "err", err)
 	}
+	m.intercepts = true
 	return nil
 }

@@ -74,7 +74,9 @@ func (m *Manager) Neighbors(nic tcpip.NICID) []NeighborStats {
 			if m.neighbors.isManaged(Neighbor{nic, e.Addr}) {
 				n.State = "reachable"
 			}
-			list = append(list, n)
+			if !IsOtherEnd(n.Addr) {
+				list = append(list, n)
+			}
 		}
 	}
 	list = append(list, m.neighbors.resolutions.stats(nic)...)
