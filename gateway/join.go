@@ -18,8 +18,8 @@ type Counters struct {
 }
 
 // Join copies data between two connections in both directions until both directions reach EOF, and
-// then closes the connections. It updates n as it copies. It may change the connections' read
-// deadlines and keep-alive settings.
+// then closes the connections. It updates n as it copies, unless n is nil. It may change the
+// connections' read deadlines and keep-alive settings.
 //
 // EOF is relayed with CloseWrite, and the opposite direction stays open. A connection without a
 // CloseWrite method is closed instead, which is an error for the opposite direction unless that has
@@ -33,8 +33,12 @@ type Counters struct {
 // then close. The reset is delayed by up to 5 seconds for this. Join can wait for the ACKs on a
 // Ringtail connection on every system, and on a [net.TCPConn] on Linux.
 //
-// If client is a UDP socket, Join copies datagrams, including empty ones, until a read fails.
+// If client is a UDP socket, Join copies datagrams, including empty ones, until a read fails. Both
+// sockets must then be connected; otherwise use [JoinPackets].
 func Join(ctx context.Context, client, target net.Conn, n *Counters) error {
+	if n == nil {
+		n = new(Counters)
+	}
 	return join(ctx, client, target, nil, n)
 }
 

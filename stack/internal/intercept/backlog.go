@@ -57,7 +57,7 @@ func (b *backlog) remove(r *Request) {
 // evict ends a request that has lost its place in the backlog. It runs in a turn of the request's
 // core. If the guest has received no response yet, evict sends none, so the guest retransmits.
 func (r *Request) evict() {
-	if r.l.requests[r.id] != r {
+	if r.l.requests[r.l.keyOf(r.id)] != r {
 		return // it has ended since
 	}
 	r.l.table.cfg.Drop(r.nic, DropFull)

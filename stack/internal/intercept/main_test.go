@@ -193,6 +193,8 @@ type owner struct {
 
 func (o *owner) Answer(stack.TransportEndpointID, tcpip.NICID, []byte) bool { return false }
 
+func (o *owner) Mirrored(*Mirror) Receiver { panic("package stack tests mirrors") }
+
 func (o *owner) Failed(err error) { o.err = err }
 
 func (o *owner) Established(ep tcpip.Endpoint, _ *waiter.Queue, s *Session) {

@@ -7,10 +7,10 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An Arrival is a unicast TCP segment, UDP datagram or ICMP echo reply that the IP layer has
-// accepted, on its way to a socket. It came from a device, from reassembly, or from the host
-// itself. The cores of a host pass Arrivals to each other: each core has a stack of its own, and
-// all stacks number their interfaces alike.
+// An Arrival is a unicast TCP segment, UDP datagram, ICMP echo reply or intercepted echo request
+// that the IP layer has accepted, on its way to a socket. It came from a device, from reassembly, or
+// from the host itself. The cores of a host pass Arrivals to each other: each core has a stack of its
+// own, and all stacks number their interfaces alike.
 type Arrival struct {
 	*stack.PacketBuffer // nil in the zero Arrival
 	Transport           tcpip.TransportProtocolNumber
@@ -55,7 +55,9 @@ func (d *transportDispatcher) isForOtherCore(transport tcpip.TransportProtocolNu
 		return false
 	case transport == header.TCPProtocolNumber && len(l4) >= header.TCPMinimumSize, transport == header.UDPProtocolNumber && len(l4) >= header.UDPMinimumSize:
 		id = segmentID(pkt)
-	case (transport == header.ICMPv4ProtocolNumber || transport == header.ICMPv6ProtocolNumber) && len(l4) >= header.ICMPv4MinimumSize:
+	case isEchoRequest(transport, pkt):
+		id = echoRequestID(pkt)
+	case IsICMP(transport) && len(l4) >= header.ICMPv4MinimumSize:
 		id.LocalPort = header.ICMPv4(l4).Ident() // ICMPv6 has the identifier in the same place
 	default:
 		return false

@@ -16,6 +16,9 @@ import (
 // An IPv4 request to a broadcast or multicast address gets no reply, as on Linux. Otherwise a
 // request with a forged source address would make every host of the network reply to that address.
 func (d *transportDispatcher) DeliverTransportPacketWithDefaultHandlerResult(transport tcpip.TransportProtocolNumber, pkt *stack.PacketBuffer) (stack.TransportPacketDisposition, bool) {
+	if d.isInTransit(pkt) { // it has arrived in fragments
+		return d.DeliverTransportPacket(transport, pkt), true
+	}
 	if transport == header.ICMPv4ProtocolNumber {
 		if !d.checkReassembled(pkt) {
 			return stack.TransportPacketHandled, true

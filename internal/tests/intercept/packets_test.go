@@ -1,0 +1,265 @@
+package intercept
+
+import (
+	"bytes"
+	"encoding/binary"
+	"net/netip"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/hal/tun"
+	"github.com/ringtail-net/ringtail/stack"
+	"gvisor.dev/gvisor/pkg/tcpip/checksum"
+)
+
+// A wire is a proxy without an address, whose client is the test.
+type wire struct {
+	link
+	host  *stack.Host
+	proxy *api.Net
+}
+
+func newWire(t *testing.T) wire {
+	a, b := newLink()
+	host := openStack(t, stack.Config{}, must(tun.New(b)))
+	return wire{a, host, api.New(host, api.Config{Strict: true}).Net()}
+}
+
+func (w wire) send(packets ...[]byte) {
+	for _, p := range packets {
+		w.out <- p
+		synctest.Wait()
+	}
+}
+
+const protoUDP, protoICMP4, protoICMP6, protoFragment = 17, 1, 58, 44
+
+var be = binary.BigEndian
+
+func (f family) protoICMP() byte {
+	return map[bool]byte{true: protoICMP4, false: protoICMP6}[f.client.Is4()]
+}
+
+// ipPacket puts an IP header before a payload. fragment has the flags and the offset of IPv4.
+func ipPacket(from, to netip.Addr, proto byte, fragment uint16, payload []byte) []byte {
+	if from.Is6() {
+		if fragment != 0 {
+			payload = append(append(be.AppendUint16([]byte{proto, 0}, fragment<<3|fragment>>13), 0, 0, 0, 1), payload...)
+			proto = protoFragment
+		}
+		head := append(be.AppendUint16([]byte{0x60, 0, 0, 0}, uint16(len(payload))), proto, 64)
+		return slices.Concat(head, from.AsSlice(), to.AsSlice(), payload)
+	}
+	p := slices.Concat([]byte{0x45, 5: 1, 8: 64, 9: proto, 11: 0}, from.AsSlice(), to.AsSlice(), payload)
+	be.PutUint16(p[2:], uint16(len(p)))
+	be.PutUint16(p[6:], fragment)
+	be.PutUint16(p[10:], ^checksum.Checksum(p[:20], 0))
+	return p
+}
+
+// withChecksum fills in the checksum of a UDP or ICMP message, if it has room for one.
+func withChecksum(from, to netip.Addr, proto byte, message []byte) []byte {
+	at := map[bool]int{true: 6, false: 2}[proto == protoUDP]
+	m := bytes.Clone(message)
+	if len(m) < at+2 {
+		return m
+	}
+	var pseudo []byte
+	if proto != protoICMP4 {
+		pseudo = be.AppendUint16(slices.Concat(from.AsSlice(), to.AsSlice(), []byte{0, proto}), uint16(len(m)))
+	}
+	be.PutUint16(m[at:], 0)
+	be.PutUint16(m[at:], ^checksum.Checksum(append(pseudo, m...), 0))
+	return m
+}
+
+// message returns a UDP datagram with a payload, or else the payload with its ICMP checksum.
+func message(from, to netip.AddrPort, proto byte, payload []byte) []byte {
+	if proto == protoUDP {
+		head := be.AppendUint16(be.AppendUint16(be.AppendUint16(nil, from.Port()), to.Port()), uint16(8+len(payload)))
+		payload = slices.Concat(head, []byte{0, 0}, payload)
+	}
+	return withChecksum(from.Addr(), to.Addr(), proto, payload)
+}
+
+func packet(from, to netip.AddrPort, proto byte, payload []byte) []byte {
+	return ipPacket(from.Addr(), to.Addr(), proto, 0, message(from, to, proto, payload))
+}
+
+// fragments splits a message of more than 8 bytes after its first 8.
+func fragments(from, to netip.Addr, proto byte, m []byte) [][]byte {
+	const more = 1 << 13
+	return [][]byte{ipPacket(from, to, proto, more, m[:8]), ipPacket(from, to, proto, 1, m[8:])}
+}
+
+// A malformed packet makes no request and reaches no socket, whether it arrives whole or in fragments.
+func TestMalformedPacketsAreCounted(t *testing.T) {
+	for _, f := range families {
+		from, to := netip.AddrPortFrom(f.client, 5), f.far(0)
+		change := func(m []byte, at int, b byte) []byte { m = bytes.Clone(m); m[at] = b; return m }
+		datagram, ping := message(from, to, protoUDP, pattern(30)), message(from, to, f.protoICMP(), echo(f.request, 1, 30))
+		for _, c := range []struct {
+			network   string
+			proto     byte
+			good      []byte
+			malformed [][]byte
+		}{
+			{f.udp, protoUDP, datagram, [][]byte{change(datagram, 20, 0xff), change(datagram, 5, 99), change(datagram, 5, 7), datagram[:7]}},
+			{f.icmp, f.protoICMP(), ping, [][]byte{change(ping, 20, 0xff), ping[:7], withChecksum(f.client, f.remote, f.protoICMP(), ping[:4])}},
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWire(t)
+				in := must(w.proxy.Intercept(c.network, bySource))
+				sendMalformed := func() {
+					for i, m := range c.malformed {
+						ways := [][][]byte{{ipPacket(f.client, f.remote, c.proto, 0, m)}}
+						if len(m) > 8 {
+							ways = append(ways, fragments(f.client, f.remote, c.proto, m))
+						}
+						for _, packets := range ways {
+							before := countDrops(w.host.Stats())
+							if w.send(packets...); countDrops(w.host.Stats()) != before+1 {
+								t.Errorf("%s: case %d in %d packets counts as %d drops", c.network, i, len(packets), countDrops(w.host.Stats())-before)
+							}
+						}
+					}
+				}
+				sendMalformed()
+				expectNoRequest(t, in)
+				w.send(fragments(f.client, f.remote, c.proto, c.good)...)
+				mirror := accept(in)
+				if got, _, err := read(mirror); !bytes.HasSuffix(got, pattern(30)) {
+					t.Errorf("%s: the good message reads as %x, %v", c.network, got, err)
+				}
+				sendMalformed()
+				if got, _, err := read(mirror); err == nil {
+					t.Errorf("%s: read %x", c.network, got)
+				}
+			})
+		}
+	}
+}
+
+func countDrops(s stack.Stats) (n uint64) {
+	for _, count := range s.Interfaces[0].Drops {
+		n += count
+	}
+	return n + s.IP.Malformed
+}
+
+// A datagram's own length counts, not that of its IP packet (RFC 768).
+func TestTrailerIsCut(t *testing.T) {
+	for _, f := range families {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWire(t)
+			in := must(w.proxy.Intercept("udp", bySource))
+			m := append(message(netip.AddrPortFrom(f.client, 5), f.far(0), protoUDP, []byte("data")), "trailer"...)
+			whole := ipPacket(f.client, f.remote, protoUDP, 0, m)
+			w.send(whole)
+			mirror := accept(in)
+			w.send(append(fragments(f.client, f.remote, protoUDP, m), whole)...)
+			for range 3 {
+				expect(t, mirror, []byte("data"), f.far(0))
+			}
+		})
+	}
+}
+
+// FuzzTransit gives a proxy that answers all UDP and pings a list of messages. Each consists of a byte of choices, a
+// length, and that many bytes. The proxy must survive, and must send only valid packets.
+func FuzzTransit(f *testing.F) {
+	const isIPv6, isUDP, inFragments, isRaw, keepsChecksum = 1, 2, 4, 8, 16
+	for v, fam := range families {
+		from, to := netip.AddrPortFrom(fam.client, 5), fam.far(0)
+		unreachable := map[bool][]byte{true: {3, 3, 7: 0}, false: {1, 4, 7: 0}}[fam.client.Is4()]
+		tooBig := map[bool][]byte{true: {3, 4, 6: 2, 7: 0}, false: {2, 6: 5, 7: 0}}[fam.client.Is4()]
+		quote := packet(to, from, protoUDP, nil)
+		for _, how := range []byte{byte(v), byte(v) | inFragments} {
+			var list []byte
+			add := func(choices byte, m []byte) { list = append(append(list, choices, byte(len(m))), m...) }
+			for range 2 {
+				add(how|isUDP, message(from, to, protoUDP, pattern(9)))
+				add(how, echo(fam.request, 1, 9))
+				add(how, echo(fam.reply, 1, 9))
+				add(how, slices.Concat(tooBig, quote))
+				add(isRaw, packet(from, fam.far(1), protoUDP, nil))
+				add(how, slices.Concat(unreachable, quote))
+			}
+			f.Add(list)
+		}
+	}
+	f.Fuzz(func(t *testing.T, list []byte) {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWire(t)
+			for _, network := range []string{"udp", "icmp4", "icmp6"} {
+				go answerAll(must(w.proxy.Intercept(network, api.InterceptConfig{BySource: len(list)%4 != 1, Idle: time.Second})), network)
+			}
+			for len(list) >= 2 {
+				choices, m := list[0], list[2:min(len(list), 2+int(list[1]))]
+				list = list[2+len(m):]
+				fam := families[choices&isIPv6]
+				proto := map[bool]byte{true: protoUDP, false: fam.protoICMP()}[choices&isUDP != 0]
+				if choices&(isRaw|keepsChecksum) == 0 {
+					m = withChecksum(fam.client, fam.remote, proto, m)
+				}
+				switch {
+				case choices&isRaw != 0:
+					w.send(m)
+				case choices&inFragments != 0 && len(m) > 8:
+					w.send(fragments(fam.client, fam.remote, proto, m)...)
+				default:
+					w.send(ipPacket(fam.client, fam.remote, proto, 0, m))
+				}
+				for len(w.in) > 0 {
+					checkPacket(t, <-w.in)
+				}
+			}
+			time.Sleep(2 * time.Minute)
+			if n := w.host.Stats().Sockets; n != 3 {
+				t.Errorf("%d sockets are open besides the interceptors", n-3)
+			}
+		})
+	})
+}
+
+// answerAll echoes datagrams and answers pings. It refuses the ports that are multiples of 3.
+func answerAll(in *api.Interceptor, network string) {
+	for p, err := in.Next(); err == nil; p, err = in.Next() {
+		if p.Source().Port()%3 == 0 && p.Source().Port() > 0 {
+			p.Refuse()
+		} else if c, err := p.Accept(); err == nil {
+			go answer(c.(*api.PacketConn), network)
+		}
+	}
+}
+
+func answer(c *api.PacketConn, network string) {
+	defer c.Close()
+	for b := make([]byte, 64<<10); ; {
+		n, to, err := c.ReadFromUDPAddrPort(b)
+		if err != nil {
+			return
+		}
+		if reply, isPing := map[string]byte{"icmp4": 0, "icmp6": 129}[network]; isPing {
+			b[0] = reply
+		}
+		if c.RemoteAddr() != nil {
+			c.Write(b[:n])
+		} else {
+			c.WriteToUDPAddrPort(b[:n], to)
+		}
+	}
+}
+
+func checkPacket(t *testing.T, p []byte) {
+	etherType := map[bool][]byte{true: {0x08, 0x00}, false: {0x86, 0xdd}}[p[0]>>4 == 4]
+	frame := slices.Concat(make([]byte, 12), etherType, p)
+	if h, err := offload.Parse(frame); err != nil || h.Verify([]hal.Frame{{Data: frame}}) == offload.Bad {
+		t.Errorf("the proxy has sent %x: %v", p, err)
+	}
+}
