@@ -3,6 +3,7 @@ package api_test
 import (
 	"bufio"
 	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +47,33 @@ func TestReadFromUsesWriteTo(t *testing.T) {
 		c.Close()
 		if got := must1(io.ReadAll(peer)); string(got) != "WriteTo" {
 			t.Errorf("the peer has received the bytes of %s", got)
+		}
+	})
+}
+
+// A sizeProbe is a connection at EOF that records the size of a read.
+type sizeProbe struct {
+	net.Conn
+	local net.Addr
+	size  int
+}
+
+func (p *sizeProbe) LocalAddr() net.Addr { return p.local }
+
+func (p *sizeProbe) Read(b []byte) (int, error) {
+	p.size = len(b)
+	return 0, io.EOF
+}
+
+// A relay waits for a stream with a small buffer, but must not truncate a datagram.
+func TestReadFromWaitsWithSmallBuffer(t *testing.T) {
+	eachKind(t, func(t *testing.T, r rig) {
+		c, _ := r.netTest().pair()
+		stream, datagrams := &sizeProbe{local: new(net.TCPAddr)}, &sizeProbe{local: new(net.UDPAddr)}
+		must1(io.Copy(c, stream))
+		must1(io.Copy(c, datagrams))
+		if stream.size > 4<<10 || datagrams.size < 65535 {
+			t.Errorf("the buffers have %d bytes for TCP, and %d for UDP", stream.size, datagrams.size)
 		}
 	})
 }

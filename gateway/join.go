@@ -33,6 +33,9 @@ type Counters struct {
 // then close. The reset is delayed by up to 5 seconds for this. Join can wait for the ACKs on a
 // Ringtail connection on every system, and on a [net.TCPConn] on Linux.
 //
+// Join needs less memory than two calls of [io.Copy]. While it waits, it holds no buffer for a
+// Ringtail connection, nor on Unix for a [net.TCPConn], and 4 KB for most other streams.
+//
 // If client is a UDP socket, Join copies datagrams, including empty ones, until a read fails. Both
 // sockets must then be connected; otherwise use [JoinPackets].
 func Join(ctx context.Context, client, target net.Conn, n *Counters) error {

@@ -1,0 +1,58 @@
+// Package streamcopy copies from a byte stream that needs a buffer to wait, such as a TLS connection or
+// that of a proxy protocol. A relay has thousands of them, and most are idle. So unlike [io.Copy], [Copy]
+// waits with a small buffer, and takes a large one only while more data is likely to be there.
+//
+// Don't use it for a reader of messages, which the small buffer would truncate.
+package streamcopy
+
+import (
+	"io"
+	"sync"
+)
+
+// waitSize is the size of a read that will probably wait. It is no power of two, because messages of such
+// lengths are common, and one that just fills the buffer looks as if more followed.
+const waitSize = 4000
+
+// tlsRecord is the most that one read of a TLS connection returns (RFC 8446, section 5.1).
+const tlsRecord = 16 << 10
+
+type largeBuffer [64 << 10]byte
+
+var largeBuffers = sync.Pool{New: func() any { return new(largeBuffer) }}
+
+// Copy copies from r to w until EOF, which is no error, and returns how many bytes w has accepted.
+func Copy(w io.Writer, r io.Reader) (written int64, err error) {
+	small := make([]byte, waitSize)
+	var large *largeBuffer // nil while the next read will probably wait
+	for burst := 0; err == nil; {
+		b := small
+		if large != nil {
+			b = large[:]
+		}
+		var n int
+		n, err = r.Read(b)
+		if n > 0 {
+			m, failed := w.Write(b[:n])
+			written += int64(m)
+			if failed != nil {
+				return written, failed
+			}
+		}
+		burst += n // the bytes since the last read that has left room in its buffer
+		expectsMore := n == len(b) || burst == tlsRecord
+		if n < len(b) {
+			burst = 0
+		}
+		if expectsMore && large == nil {
+			large = largeBuffers.Get().(*largeBuffer)
+		} else if !expectsMore && large != nil {
+			largeBuffers.Put(large)
+			large = nil
+		}
+	}
+	if err == io.EOF {
+		err = nil
+	}
+	return written, err
+}
