@@ -1,0 +1,133 @@
+//go:build linux
+
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
+	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
+)
+
+// The proxy runs on the clients' machine, whose routes lead everything into the TUN. The servers
+// are behind eth0.
+func TestLinuxClients(t *testing.T) {
+	testenv.Need(t, "tap", netlab.Available())
+	binary := filepath.Join(t.TempDir(), "tunproxy")
+	if out, err := exec.Command("go", "build", "-o", binary, ".").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	for _, flag := range []string{"--tcp=ringtail", "--tcp=gvisor", "--cores=2"} {
+		t.Run(flag, func(t *testing.T) {
+			t.Parallel()
+			machine, servers := startProxy(t, binary, flag)
+			for _, hosts := range [][2]string{{"203.0.113.1", "203.0.113.2"}, {"2001:db8::1", "2001:db8::2"}} {
+				testTCP(t, machine, servers, hosts[0])
+				testFullCone(t, machine, servers, hosts)
+				machine.Ping(2, hosts[0])
+				machine.Ping(2, "-s", "3000", hosts[0])
+			}
+		})
+	}
+}
+
+func startProxy(t *testing.T, binary, flag string) (machine, servers *netlab.Namespace) {
+	lab := netlab.New(t)
+	machine, servers = lab.Namespace("machine"), lab.Namespace("servers")
+	lab.Veth(netlab.Port{NS: machine, Name: "eth0", Addrs: []string{"10.0.0.2/24", "fd00::2/64"}},
+		netlab.Port{NS: servers, Name: "eth0", Addrs: []string{
+			"10.0.0.1/24", "203.0.113.1/32", "203.0.113.2/32", "fd00::1/64", "2001:db8::1/128", "2001:db8::2/128",
+		}})
+	machine.Run("sh", "-ec", `
+		echo 0 0 >/proc/sys/net/ipv4/ping_group_range
+		for i in all default eth0; do echo 0 >/proc/sys/net/ipv4/conf/$i/rp_filter; done
+		ip route add default via 10.0.0.1
+		ip route add default via fd00::1`)
+
+	proxy := machine.Command(binary, flag, "--hal", "tun:rt0?host=198.18.0.1/30&host=fd18::1/126", "--via", "eth0")
+	proxy.Cancel = func() error { return proxy.Process.Signal(syscall.SIGTERM) }
+	proxy.Stderr = t.Output()
+	out, err := proxy.StdoutPipe()
+	check(t, err)
+	check(t, proxy.Start())
+	t.Cleanup(func() {
+		if proxy.Wait(); !proxy.ProcessState.Success() {
+			t.Errorf("the proxy has ended with %v", proxy.ProcessState)
+		}
+	})
+	_, err = bufio.NewReader(out).ReadString('\n') // ready
+	check(t, err)
+	machine.Run("sh", "-ec", "for half in 0.0.0.0/1 128.0.0.0/1 ::/1 8000::/1; do ip route add $half dev rt0; done")
+	machine.WaitForIPv6()
+	return machine, servers
+}
+
+// testTCP uploads, closes one direction, and reads the echo. The servers have no route to the TUN's
+// addresses, so only the proxy can have carried it.
+func testTCP(t *testing.T, machine, servers *netlab.Namespace, host string) {
+	address := net.JoinHostPort(host, "7")
+	if err := machine.Do(func() error { _, err := net.Dial("tcp", address); return err }); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a dial to a closed port returns %v", err)
+	}
+	ln := socketIn(t, servers, func() (net.Listener, error) { return net.Listen("tcp", address) })
+	go func() {
+		if c, err := ln.Accept(); err == nil {
+			upload, _ := io.ReadAll(c)
+			c.Write(upload)
+			c.Close()
+		}
+	}()
+	c := socketIn(t, machine, func() (net.Conn, error) { return net.DialTimeout("tcp", address, testenv.Patience) })
+	c.SetDeadline(time.Now().Add(testenv.Patience))
+	upload := bytes.Repeat([]byte("0123456789a"), 200_000)
+	_, err := c.Write(upload)
+	check(t, errors.Join(err, c.(*net.TCPConn).CloseWrite()))
+	if echo, err := io.ReadAll(c); err != nil || !bytes.Equal(echo, upload) {
+		t.Errorf("%s has echoed %d of %d bytes: %v", address, len(echo), len(upload), err)
+	}
+}
+
+// testFullCone lets a stranger reach the client at the address that a server has seen.
+func testFullCone(t *testing.T, machine, servers *netlab.Namespace, hosts [2]string) {
+	listenUDP := func(ns *netlab.Namespace, host string) net.PacketConn {
+		c := socketIn(t, ns, func() (net.PacketConn, error) { return net.ListenPacket("udp", net.JoinHostPort(host, "0")) })
+		c.SetDeadline(time.Now().Add(testenv.Patience))
+		return c
+	}
+	pass := func(from net.PacketConn, to net.Addr, receiver net.PacketConn, size int) (seenFrom net.Addr) {
+		_, err := from.WriteTo(make([]byte, size), to)
+		check(t, err)
+		n, seenFrom, err := receiver.ReadFrom(make([]byte, 1<<16))
+		if err != nil || n != size {
+			t.Fatalf("%v has received %d of %d bytes: %v", to, n, size, err)
+		}
+		return seenFrom
+	}
+	client, server, stranger := listenUDP(machine, ""), listenUDP(servers, hosts[0]), listenUDP(servers, hosts[1])
+	for _, size := range []int{0, 1, 1400, 20_000} {
+		outside := pass(client, server.LocalAddr(), server, size)
+		if from := pass(stranger, outside, client, size); from.String() != stranger.LocalAddr().String() {
+			t.Errorf("the datagram of %v comes from %v", stranger.LocalAddr(), from)
+		}
+		if from := pass(client, stranger.LocalAddr(), stranger, size); from.String() != outside.String() {
+			t.Errorf("one server sees the client at %v, and another at %v", outside, from)
+		}
+	}
+}
+
+// socketIn opens a socket in a namespace, and closes it when the test ends.
+func socketIn[S io.Closer](t *testing.T, ns *netlab.Namespace, open func() (S, error)) (s S) {
+	t.Helper()
+	check(t, ns.Do(func() (err error) { s, err = open(); return err }))
+	t.Cleanup(func() { s.Close() })
+	return s
+}
