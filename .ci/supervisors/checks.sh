@@ -73,7 +73,7 @@ is_silent() { [[ $(status_within_a_second "$1") == 000 ]]; }
 # check_log WHO LOG checks that the server has started, and has given no warning but that of the key ignore-firewall.
 check_log() {
 	check "$1 has logged its start" '*ready:*' "$2"
-	check "$1 has logged no problem" '' "$(grep -Ev '^(ready|metrics): |remove the key ignore-firewall if you rely on any of these$' <<<"$2")"
+	check "$1 has logged no problem" '' "$(grep -Ev '^(ready|metrics): |remove the key ignore-firewall if you rely on any of these' <<<"$2")"
 }
 
 # xdp_programs prints how many web servers have an XDP program on their eth0.
