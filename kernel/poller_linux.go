@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/base/backoff"
+	"github.com/ringtail-net/ringtail/internal/base/spin"
 	"golang.org/x/sys/unix"
 )
 
@@ -68,7 +69,9 @@ func (t *transport) poll(conn syscall.RawConn) {
 		return n > 0
 	}
 	var yielder backoff.Yielder
+	var monitor spin.Monitor
 	for conn.Read(poll) == nil {
+		monitor.Wake()
 		for i := range events[:n] {
 			if s := t.socketOfEvent(&events[i]); s != nil {
 				s.lock()
