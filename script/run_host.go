@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,9 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack"
 )
+
+// defaultRcvbuf is not the host's default, because stored scripts expect its windows.
+const defaultRcvbuf = 1 << 20
 
 // A testHost is the host under test, with its clock and its wire. The runner advances the time.
 type testHost struct {
@@ -62,7 +66,7 @@ func (r *runner) start(tcp string) error {
 		Congestion: s.congestion,
 		RACK:       s.rack,
 		Acked:      s.acked,
-		ReadBuffer: s.rcvbuf, WriteBuffer: s.sndbuf,
+		ReadBuffer: cmp.Or(s.rcvbuf, defaultRcvbuf), WriteBuffer: s.sndbuf,
 		Sim: &stack.Sim{Now: func() time.Time { return r.startTime.Add(r.now) }, Seed: s.seed},
 	})
 	if err != nil {

@@ -34,7 +34,7 @@ type settings struct {
 
 	mtu        int
 	mss        int // of the host's sockets; 0: derived from the MTU
-	rcvbuf     int // 0: the host's default
+	rcvbuf     int // 0: defaultRcvbuf
 	sndbuf     int
 	rack       bool
 	acked      bool
