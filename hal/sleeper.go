@@ -34,6 +34,15 @@ type Sleeper interface {
 	Close() error
 }
 
+// A TxSelector is a [Sleeper] that can wait for only some of its transmit queues. The sleepers from
+// [NewSleeper] implement it. Use it if you have several queues or devices: one that has room would
+// otherwise end every Wait while another is full.
+type TxSelector interface {
+	// SelectTx replaces the queues for which SetWritable(true) waits. At first these are all of the
+	// sleeper's transmit queues. Any goroutine may call it.
+	SelectTx(queues ...TxQueue)
+}
+
 // NewSleeper returns a sleeper for all queues of devs. There may be no devs. A device has one sleeper at a
 // time.
 //

@@ -289,6 +289,29 @@ func TestEpollSleeper(t *testing.T) {
 		s.SetWritable(false)
 		sleeps(t, s)
 	})
+	t.Run("selected queues", func(t *testing.T) {
+		full, far := socketPair(t)
+		free, _ := socketPair(t)
+		s := newSleeper(t, full, free)
+		for err := error(nil); err == nil; {
+			_, err = syscall.Write(full.fd, packet)
+		}
+		s.SetWritable(true)
+		ends(t, s, nil) // SetWritable wakes
+		ends(t, s, nil) // the other device is writable
+		s.(hal.TxSelector).SelectTx(&full.tx)
+		sleeps(t, s)
+		s.(hal.TxSelector).SelectTx(&full.tx, &free.tx)
+		ends(t, s, nil)
+		s.(hal.TxSelector).SelectTx(&full.tx)
+		done := waiting(s)
+		for err := error(nil); err == nil; {
+			_, err = syscall.Read(far.fd, packet)
+		}
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	})
 	t.Run("descriptors and functions", func(t *testing.T) {
 		a, peer := socketPair(t)
 		b, rx, tx := notifying()

@@ -45,6 +45,10 @@ type fdUse struct{ rx, tx bool }
 // Poller implements [spin.Sleeper].
 func (w *waitSet) Poller() *spin.Poller { return w.poller }
 
+// SelectTx implements [TxSelector] for queues without a descriptor. It has nothing to do, because
+// such a queue notifies only when it becomes writable, or is polled after a pause.
+func (w *waitSet) SelectTx(...TxQueue) {}
+
 // beginBusyPolling begins the poller, for a sleeper that may poll for milliseconds on end.
 func (w *waitSet) beginBusyPolling() error {
 	if err := w.poller.Begin(); err != nil {
