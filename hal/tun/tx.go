@@ -18,6 +18,7 @@ func (d *device) write(refs []int) error {
 		return nil
 	}
 	d.Tx.Count(len(d.out), bytes)
+	d.room.give(d.out)
 	_, err := d.packets.Write(d.out, offset)
 	if err != nil && !isClosed(err) {
 		d.Tx.CountDrop(txWriteFailed)
