@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 	"syscall"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,37 +15,7 @@ import (
 // tunnel. A host changes neither. This file closes the two ways around package net's sockets: those of
 // package syscall, and the servers of resolv.conf.
 
-// Check returns the error for a connect, a listen or a send on a socket of the kernel, if the call would
-// bypass the tunnel. It remembers nothing about the socket. trap, n and p are as for Emulate.
-func (c systemCalls) Check(trap uintptr, n [6]uintptr, p [6]unsafe.Pointer) syscall.Errno {
-	h, fd := c.current(), int(n[0])
-	if h == nil {
-		return 0
-	}
-	switch trap {
-	case unix.SYS_LISTEN:
-		return h.checkListen(fd)
-	case unix.SYS_CONNECT:
-		return h.checkPeer(fd, memory(p[1], n[2]))
-	case unix.SYS_SENDTO:
-		return h.checkPeer(fd, memory(p[4], n[5]))
-	}
-	if p[1] == nil {
-		return unix.EFAULT
-	}
-	if trap == unix.SYS_SENDMSG {
-		return h.checkPeer(fd, messageOf((*unix.Msghdr)(p[1])).name)
-	}
-	const maxBatch = 1024 // UIO_MAXIOV; Linux ignores further messages
-	batch := unsafe.Slice((*mmsghdr)(p[1]), min(n[2], maxBatch))
-	for i := range batch {
-		if errno := h.checkPeer(fd, messageOf(&batch[i].header).name); errno != 0 {
-			return errno
-		}
-	}
-	return 0
-}
-
+// checkListen returns the error for a listen whose clients would bypass the tunnel, or 0.
 func (h *Host) checkListen(fd int) syscall.Errno {
 	local := localAddrOf(fd)
 	if !local.IsValid() || h.policy().keeps(local, netip.AddrPort{}) || h.socketIsElsewhere(fd) {
