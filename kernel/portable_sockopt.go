@@ -1,3 +1,5 @@
+//go:build !js
+
 package kernel
 
 import (
@@ -13,6 +15,7 @@ import (
 var systemOptions = map[string]struct{ keepIdle, keepInterval, keepCount, reusePort int }{
 	"darwin":  {0x10, 0x101, 0x102, 0x200},
 	"freebsd": {0x100, 0x200, 0x400, 0x200},
+	"ios":     {0x10, 0x101, 0x102, 0x200},
 	"linux":   {4, 5, 6, 15}, // for tests
 	"windows": {keepCount: 16},
 }[runtime.GOOS]
@@ -33,6 +36,26 @@ func (r rawSocket) setOption(n api.Network, o api.Option) error {
 		return nil
 	}
 	return err
+}
+
+// sockopts returns the value and the names of an option. TTLs have a name for each family: a
+// socket of both families needs both, and an IPv4 socket refuses the second.
+func sockopts(o api.Option) (value int, names []sockopt) {
+	switch o := o.(type) {
+	case api.ReadBuffer:
+		return max(int(o), 1), []sockopt{{syscall.SOL_SOCKET, syscall.SO_RCVBUF}}
+	case api.WriteBuffer:
+		return max(int(o), 1), []sockopt{{syscall.SOL_SOCKET, syscall.SO_SNDBUF}}
+	case api.TTL:
+		return int(o), []sockopt{{syscall.IPPROTO_IP, syscall.IP_TTL}, {syscall.IPPROTO_IPV6, syscall.IPV6_UNICAST_HOPS}}
+	case api.MulticastTTL:
+		return int(o), []sockopt{{syscall.IPPROTO_IP, syscall.IP_MULTICAST_TTL}, {syscall.IPPROTO_IPV6, syscall.IPV6_MULTICAST_HOPS}}
+	case api.NoDelay:
+		return boolInt(bool(o)), []sockopt{{syscall.IPPROTO_TCP, syscall.TCP_NODELAY}}
+	case api.Broadcast:
+		value = boolInt(bool(o))
+	}
+	return value, []sockopt{{syscall.SOL_SOCKET, syscall.SO_BROADCAST}}
 }
 
 func (r rawSocket) setKeepAlive(k api.KeepAlive) error {

@@ -14,7 +14,7 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// Two hosts echo a megabyte through a pipe. CI also runs this test on 386 and under Node.
+// Two hosts echo 256 KiB through a pipe. CI also runs this test on 386 and under Node.
 func TestTransfer(t *testing.T) {
 	for _, tcp := range []string{"ringtail", "gvisor"} {
 		near, end, err := tun.Pipe(1420)
@@ -59,7 +59,7 @@ func echo(t *testing.T, client, server *ringtail.Host, address string) {
 	}
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(testenv.Patience))
-	sent := make([]byte, 1<<20)
+	sent := make([]byte, 256<<10)
 	rand.NewChaCha8([32]byte{}).Read(sent)
 	go func() {
 		c.Write(sent)

@@ -19,7 +19,9 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("runtime.handleEvent")) // the event loop of js/wasm
+}
 
 // channels is a Packets whose other end is two channels.
 type channels struct {

@@ -1,3 +1,5 @@
+//go:build !js
+
 package dhcp
 
 import (
@@ -152,12 +154,6 @@ var reasonNames = [reasons]string{"malformed", "other-client", "unexpected", "un
 func (c *Client) ignore(r reason) Step {
 	c.ignored[r]++
 	return Step{}
-}
-
-// Counters are the numbers of messages that a client has sent and received since it was created.
-type Counters struct {
-	Sent, Received map[string]uint64 // by message type
-	Ignored        map[string]uint64 // received messages that were ignored, by reason
 }
 
 // Counters returns all counters, including the counters that are zero.

@@ -1,3 +1,5 @@
+//go:build !js
+
 package dhcp
 
 import (
@@ -5,12 +7,6 @@ import (
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 	"github.com/insomniacslk/dhcp/iana"
-)
-
-// UDP ports (RFC 2131, section 4.1).
-const (
-	ServerPort = dhcpv4.ServerPort
-	ClientPort = dhcpv4.ClientPort
 )
 
 // kinds is the length of an array indexed by message type. The types count from 1.
