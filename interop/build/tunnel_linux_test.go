@@ -64,6 +64,9 @@ func TestSocketsOfPackageSyscallStayInsideATunnel(t *testing.T) {
 	} {
 		d.expectError("syscall "+call, "network is unreachable")
 	}
+	d.expect("listen udp [::1]:0", "kernel")
+	d.expect("send [::1]:9", "ok")
+	d.expectError("send [fd77::1]:9", "network is unreachable")
 	misconfigured.expectError("syscall sendto - 10.77.0.1:9", "network is unreachable")
 	d.expectError("syscall listen 0.0.0.0:80 0.0.0.0:0", "cannot assign")
 	d.expectError("syscall listen - [::]:0", "cannot assign")
