@@ -27,8 +27,7 @@
 // address, raw IP sockets, and listeners on the addresses of other interfaces.
 //
 // If the kernel carries a connection of one of the host's listeners, that connection has a file
-// descriptor, and counts towards the host's limits until it is closed. A listener on one IPv4
-// address provides such descriptors only if its network is "tcp4".
+// descriptor, and counts towards the host's limits until it is closed.
 //
 // A UDP socket with a port has a descriptor on packet:, but not on afxdp:IF?ignore-firewall. The
 // host's UDP counters include the calls on that descriptor, but not the calls on its duplicates.

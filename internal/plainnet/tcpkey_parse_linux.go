@@ -86,19 +86,5 @@ func prefixOf(a unix.SockaddrStorage, bits int) netip.Prefix {
 	return netip.PrefixFrom(ip, min(bits, ip.BitLen()))
 }
 
-// mappedKey returns the value of an option of isKeyOption with its IPv4 address in the form that
-// a socket of IPv6 takes. It returns "" if the value has no such address.
-func mappedKey(option int, value []byte) string {
-	var peer unix.RawSockaddrInet4
-	if option == tcpAOInfo || len(value) < unix.SizeofSockaddrInet6 {
-		return ""
-	}
-	if decode(&peer, value); peer.Family != unix.AF_INET {
-		return ""
-	}
-	mapped := unix.RawSockaddrInet6{Family: unix.AF_INET6, Addr: netip.AddrFrom4(peer.Addr).As16()}
-	return string(bytesOf(&mapped)) + string(value[unix.SizeofSockaddrInet6:])
-}
-
 // decode fills a value of C, and reports whether there were enough bytes.
 func decode[T any](v *T, value []byte) bool { return copy(bytesOf(v), value) == len(bytesOf(v)) }

@@ -21,7 +21,7 @@ func TestConnectionsOfTheKernelAreOrdinary(t *testing.T) {
 		{"wildcard", "tcp :80", hostIPs[0], "kernel", "*syscall.SockaddrInet6"},
 		{"IPv6", "tcp [fd77::2]:80", hostIPs[1], "kernel", "*syscall.SockaddrInet6"},
 		{"IPv4", "tcp4 10.77.0.2:80", hostIPs[0], "kernel", "*syscall.SockaddrInet4"},
-		{"mapped", "tcp 10.77.0.2:80", hostIPs[0], "host", "*syscall.SockaddrInet4"}, // the descriptor would have the wrong family
+		{"IPv4 by its address", "tcp 10.77.0.2:80", hostIPs[0], "kernel", "*syscall.SockaddrInet4"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
