@@ -16,13 +16,11 @@ import (
 	"github.com/ringtail-net/ringtail/stack"
 )
 
-// tunnelRate is the throughput of a tunnelEnd, in bytes per second.
-const tunnelRate = 10_000_000
-
-// A tunnelEnd is one end of a link whose Write takes as long as tunnelRate demands. A host's device
+// A tunnelEnd is one end of a link whose Write takes as long as its rate demands. A host's device
 // is thus full, and drops nothing.
 type tunnelEnd struct {
 	in, out chan delayedPacket
+	rate    int // in bytes per second
 	delay   time.Duration
 	closed  chan struct{}
 	once    *sync.Once
@@ -54,7 +52,7 @@ func (e tunnelEnd) Read(bufs [][]byte, sizes []int, offset int) (int, error) {
 
 func (e tunnelEnd) Write(bufs [][]byte, offset int) (int, error) {
 	for _, b := range bufs {
-		time.Sleep(time.Duration(len(b)-offset) * time.Second / tunnelRate)
+		time.Sleep(time.Duration(len(b)-offset) * time.Second / time.Duration(e.rate))
 		select {
 		case e.out <- delayedPacket{bytes.Clone(b[offset:]), time.Now().Add(e.delay)}:
 		case <-e.closed:
@@ -65,11 +63,11 @@ func (e tunnelEnd) Write(bufs [][]byte, offset int) (int, error) {
 }
 
 // openTunnel connects two hosts in a bubble, and returns a function that opens a connection.
-func openTunnel(t *testing.T, rtt time.Duration, sender, receiver stack.Limits) (connect func() (out, in net.Conn)) {
+func openTunnel(t *testing.T, rate int, rtt time.Duration, sender, receiver stack.Limits) (connect func() (out, in net.Conn)) {
 	there, back := make(chan delayedPacket, 1<<12), make(chan delayedPacket, 1<<12)
 	closed, once := make(chan struct{}), new(sync.Once)
 	open := func(in, out chan delayedPacket, addr string, limits stack.Limits) *ringtail.Host {
-		dev, err := tun.New(tunnelEnd{in, out, rtt / 2, closed, once})
+		dev, err := tun.New(tunnelEnd{in, out, rate, rtt / 2, closed, once})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,37 +138,37 @@ func (d *downloads) write(c net.Conn) {
 	}
 }
 
-// share waits for a time, and returns which part of the link the downloads have used in it.
-func (d *downloads) share(span time.Duration) float64 {
+// share waits for a time, and returns which part of a link's rate the downloads have used in it.
+func (d *downloads) share(rate int, span time.Duration) float64 {
 	before := d.read.Load()
 	time.Sleep(span)
-	return float64(d.read.Load()-before) / span.Seconds() / tunnelRate
+	return float64(d.read.Load()-before) / span.Seconds() / float64(rate)
 }
 
 // Each download gets a fiftieth of the link, so a little unsent data lasts for a long time. The last
 // one has the link to itself, and needs more because its writer is late.
 func TestDownloadsShareTheUnsentLimitOfAFullDevice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const n = 50
-		connect := openTunnel(t, 0, stack.Limits{}, stack.Limits{})
+		const n, rate, span = 50, 50_000_000, 200 * time.Millisecond
+		connect := openTunnel(t, rate, 0, stack.Limits{}, stack.Limits{})
 		var others []net.Conn
-		crowd, last := downloads{size: 16 << 10}, downloads{size: 16 << 10, lateness: 10 * time.Millisecond}
+		crowd, last := downloads{size: 16 << 10}, downloads{size: 16 << 10, lateness: 4 * time.Millisecond}
 		last.start(1, connect)
 		crowd.start(n, func() (out, in net.Conn) {
 			out, in = connect()
 			others = append(others, in)
 			return out, in
 		})
-		time.Sleep(time.Second)
-		share := crowd.share(time.Second)
+		time.Sleep(span)
+		share := crowd.share(rate, span)
 		if each := (crowd.written.Load() - crowd.read.Load()) / n; each > 100e3 || share < 0.9 {
 			t.Errorf("the downloads hold %d bytes each and use %.2f of the link, want at most 100 KB and 0.9", each, share)
 		}
 		for _, c := range others {
 			c.Close()
 		}
-		time.Sleep(time.Second)
-		if share := last.share(time.Second); share < 0.9 {
+		time.Sleep(span)
+		if share := last.share(rate, span); share < 0.9 {
 			t.Errorf("the last download uses %.2f of the link, want 0.9", share)
 		}
 	})
@@ -187,13 +185,14 @@ func TestSlowReadersSpareAFastDownload(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				connect := openTunnel(t, 40*time.Millisecond, c.sender, c.receiver)
+				const rate = 10_000_000
+				connect := openTunnel(t, rate, 40*time.Millisecond, c.sender, c.receiver)
 				slow := downloads{size: 4 << 10, readPause: time.Second}
 				fast := downloads{size: 16 << 10, lateness: 20 * time.Millisecond}
 				slow.start(50, connect)
 				fast.start(1, connect)
 				time.Sleep(c.after)
-				if share := fast.share(time.Second); share < 0.8 {
+				if share := fast.share(rate, time.Second); share < 0.8 {
 					t.Errorf("the fast download uses %.2f of the link, want 0.8", share)
 				}
 			})
