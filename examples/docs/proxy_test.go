@@ -5,6 +5,7 @@ import (
 	"log"
 	"net"
 	"net/netip"
+	"sync"
 	"time"
 
 	"github.com/ringtail-net/ringtail"
@@ -13,19 +14,21 @@ import (
 )
 
 // answerDNS is the handler that docs/guides/proxy.md shows for a request to port 53.
-func answerDNS(p *api.PendingConn, resolve func(query []byte) (response []byte)) {
+func answerDNS(p *api.PendingConn, resolve func(query []byte, server net.Addr) (response []byte)) {
 	c, err := p.Accept()
 	if err != nil {
 		return
 	}
 	defer c.Close()
-	client, buf := c.(net.PacketConn), make([]byte, 1500)
-	for {
-		n, server, err := client.ReadFrom(buf)
-		if err != nil {
-			return
+	var queries sync.WaitGroup
+	defer queries.Wait()
+	for client := c.(net.PacketConn); ; {
+		query := make([]byte, 1500)
+		n, server, err := client.ReadFrom(query)
+		if err != nil || server.(*net.UDPAddr).Port != 53 {
+			return // the client's next datagram is a new request
 		}
-		client.WriteTo(resolve(buf[:n]), server)
+		queries.Go(func() { client.WriteTo(resolve(query[:n], server), server) })
 		client.SetReadDeadline(time.Now().Add(time.Second)) // an AAAA query may follow
 	}
 }
@@ -48,7 +51,7 @@ func Example_answerDNS() {
 	c, _ := machine.Net().Dial("udp", "203.0.113.53:53")
 	c.Write([]byte("query"))
 	p, _ := in.Next()
-	go answerDNS(p, func(query []byte) []byte { return fmt.Appendf(nil, "response to %s", query) })
+	go answerDNS(p, func(query []byte, _ net.Addr) []byte { return fmt.Appendf(nil, "response to %s", query) })
 
 	buf := make([]byte, 100)
 	n, err := c.Read(buf)
