@@ -79,13 +79,13 @@ func TestLostDataFailsTheProcess(t *testing.T) {
 	}
 }
 
-func TestFailureDoesNotWaitForASilentPeer(t *testing.T) {
+func TestLostDataKeepsTheStatusOfAFailure(t *testing.T) {
 	l := newLink(t, "tap")
 	l.listen(l.client, "10.77.0.1:9")
 	c := l.command(probe(t), "send", "10.77.0.1:9", "exit")
 	log := l.start(c, "ready")
 	l.wait(c)
-	if c.ProcessState.ExitCode() != 3 || !strings.Contains(log.String(), "no peer has acknowledged anything") {
+	if c.ProcessState.ExitCode() != 3 || !strings.Contains(log.String(), "unacknowledged=") {
 		t.Errorf("the program ends with %v", c.ProcessState)
 	}
 }

@@ -1,10 +1,9 @@
 package host_test
 
 import (
-	"errors"
+	"io"
 	"net"
 	"runtime"
-	"syscall"
 	"testing"
 	"time"
 
@@ -12,8 +11,8 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// Clients of the kernel all learn of a Close, although the resets do not fit into the device at once.
-func TestCloseResetsKernelClients(t *testing.T) {
+// Clients of the kernel all learn of a Close, although the FINs do not fit into the device at once.
+func TestCloseReachesKernelClients(t *testing.T) {
 	testenv.FullOnly(t, "500 clients")
 	const clients = 500
 	for _, driver := range []string{"packet", "tun"} {
@@ -38,12 +37,12 @@ func TestCloseResetsKernelClients(t *testing.T) {
 			missed, limit := 0, testenv.Patience
 			for _, c := range conns {
 				c.SetReadDeadline(time.Now().Add(limit))
-				if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+				if _, err := c.Read(make([]byte, 1)); err != io.EOF {
 					missed, limit = missed+1, time.Millisecond
 				}
 			}
 			if missed > 0 {
-				t.Errorf("%d of %d clients were not reset", missed, clients)
+				t.Errorf("%d of %d clients have not read EOF", missed, clients)
 			}
 		})
 	}
