@@ -199,3 +199,19 @@ func TestSlowReadersSpareAFastDownload(t *testing.T) {
 		})
 	}
 }
+
+// The reader takes all that has arrived, four times a second. Its average rate per RTT is low, but
+// only because the buffer is small.
+func TestBufferGrowsForAReaderThatPolls(t *testing.T) {
+	const rate = 10_000_000
+	for _, rtt := range []time.Duration{0, 20 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			polled := downloads{size: 1 << 20, readPause: 250 * time.Millisecond}
+			polled.start(1, openTunnel(t, rate, rtt, stack.Limits{}, stack.Limits{}))
+			time.Sleep(1100 * time.Millisecond)
+			if share := polled.share(rate, time.Second); share < 0.4 {
+				t.Errorf("at an RTT of %v the download uses %.2f of the link, want 0.4 for 1 MiB per read", rtt, share)
+			}
+		})
+	}
+}
