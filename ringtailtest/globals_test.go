@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/signal"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,6 +36,24 @@ var globals = []mistake{
 		inThreeRuns(func(*testing.T) { usePooledTimer() })(t)
 		usePooledTimer()
 	}},
+	{name: "pooled timer in parallel tests", test: func(t *testing.T) {
+		// The pool is empty when a run begins, so it takes two runs at once to share a timer.
+		var running atomic.Int32
+		for range 4 {
+			t.Run("", func(t *testing.T) {
+				t.Parallel()
+				inThreeRuns(func(t *testing.T) {
+					defer running.Add(-1)
+					if running.Add(1) > 1 {
+						t.Error("two runs overlap")
+					}
+					for range 1000 {
+						usePooledTimer()
+					}
+				})(t)
+			})
+		}
+	}},
 	{name: "named port", test: inThreeRuns(func(*testing.T) { net.ResolveTCPAddr("tcp", ":http") })},
 	{name: "signals", test: inThreeRuns(func(t *testing.T) {
 		_, stop := signal.NotifyContext(t.Context(), os.Interrupt)
@@ -49,7 +68,7 @@ func TestRunsShareNoChannelsOrTimers(t *testing.T) {
 	}
 	for _, g := range globals {
 		t.Run(g.name, func(t *testing.T) {
-			if out, err := child(t, g.name).CombinedOutput(); err != nil {
+			if out, err := child(t, g.name, "-test.parallel=4").CombinedOutput(); err != nil {
 				t.Errorf("%v:\n%s", err, out)
 			}
 		})
