@@ -94,7 +94,7 @@ func TestContinueListsDistinctFailures(t *testing.T) {
 	wantInOrder(t, out,
 		`failed seeds: \d+ .*, of 20\n`,
 		`8 of 20 seeds failed, with 3 distinct failures`,
-		`5 of 20 seeds \(25%\): \S+: # orders are lost\n`, `-sim.seed=4\n`, `also fails without any`, `: 4 orders are lost\n`,
+		`5 of 20 seeds \(25%\): \S+: 4 orders are lost\n`, `-sim.seed=4\n`, `also fails without any`, `: 4 orders are lost\n`,
 		`2 of 20 seeds \(10%\): panic: oh`, `-sim.seed=3\n`,
 		`1 of 20 seeds \(5%\): \S+: the settings are empty\n`, `-sim.seed=17\n`,
 		`the cause:\s+\S+ kill of the program of a at the write of settings, for \S+\s+to replay`,

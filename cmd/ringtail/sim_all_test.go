@@ -55,7 +55,7 @@ func TestSummaryBeginsWithCrashes(t *testing.T) {
 	const lines = `{"Dir":"/m","Test":"TestA","Outcome":"flaky","Findings":[{"Section":"flaky","Text":"order"},{"Section":"leak","Text":"send"}]}
 {"Dir":"/m","Test":"TestB","Outcome":"need a slow machine","Findings":[{"Section":"need a slow machine","Text":"margin"},{"Section":"crash","Text":"panic"}]}
 {"Dir":"/m","Test":"TestOld","Outcome":"flaky","Text":"whole"}`
-	const want = `(?s)^\nCrashes.*TestB.*panic.*Flaky.*TestA.*order.*TestOld.*whole.*slow machine.*TestB.*margin.*Leaked.*TestA.*send\n\n` +
+	const want = `(?s)^\nCrashes.*TestB.*panic.*Leaked.*TestA.*send.*Flaky.*TestA.*order.*TestOld.*whole.*slow machine.*TestB.*margin\n\n` +
 		`Tests: 1 need a slow machine, 2 flaky; 1 of them can crash or deadlock\n$`
 	if got := summarizeTests([]byte(lines), "/m", 0); !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got:\n%s", got)

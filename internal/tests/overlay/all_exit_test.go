@@ -16,9 +16,9 @@ func TestSummaryExplainsAnExit(t *testing.T) {
 	r.want(t, "TestStopsItsWorker", "pass", "")
 	r.want(t, "TestForgetsASender", "fail", "found unexpected goroutines")
 	for _, want := range []string{
-		`TestForgetsItsWorker in ./goleak\n.*\): the test binary has ended with exit status 1\n` +
+		`TestForgetsItsWorker in ./goleak\n    the test binary has ended with exit status 1\n` +
 			`(    .*\n)*.*goleak: .*found unexpected goroutines:\n.*startWorker`,
-		`TestIsKilled in ./killed\n.*\): the test binary has ended with signal: killed\n` +
+		`TestIsKilled in ./killed\n    the test binary has ended with signal: killed\n` +
 			`(    .*\n)*.*out of memory`,
 	} {
 		if !regexp.MustCompile(want).MatchString(r.stderr) {

@@ -105,7 +105,25 @@ func TestPublishedFlakyTestsAreFound(t *testing.T) {
 		m := download(t, flaky.module)
 		r := m.test(t, m.ringtail, "sim test -sim.all -sim.date=2027-03-31 -sim.runs=100 -run ^"+flaky.test+"$")
 		r.want(t, flaky.test, "fail", `(?s)\d+ of 100 seeds failed.*`+flaky.cause)
+		if heading := entryOf(r.stderr, flaky.test).heading; !strings.HasPrefix(heading, crashes) && !strings.HasPrefix(heading, races) {
+			t.Errorf("%s is listed under %q", flaky.test, heading)
+		}
 		t.Log(r.stderr)
+	}
+}
+
+// Many tests of these modules take one read for one message, but the modules themselves don't.
+func TestPublishedReadsOfTestsAreExcused(t *testing.T) {
+	for _, c := range []struct{ module, packages string }{
+		{"golang.org/x/net@v0.65.0", "./websocket"},
+		{"github.com/vulcand/oxy/v2@v2.3.2", "./forward"},
+		{"github.com/gorilla/websocket@v1.5.3", "."},
+	} {
+		m := download(t, c.module)
+		r := m.test(t, m.ringtail, "sim test -sim.all -sim.date=2027-03-31 "+c.packages)
+		if strings.Contains(r.stderr, programsRead) {
+			t.Errorf("%s is blamed:\n%s", c.module, r.stderr)
+		}
 	}
 }
 

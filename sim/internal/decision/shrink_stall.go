@@ -1,5 +1,11 @@
 package decision
 
+import (
+	"math"
+	"slices"
+	"time"
+)
+
 // reduceStalls leaves out most stalls. A run has thousands of them, and each one shifts all that
 // follows, so two goroutines may no longer meet once any earlier stall is left out. Delta debugging
 // alone would keep most of them.
@@ -71,4 +77,52 @@ func stallsByLine(ds []Decision) (groups [][]int) {
 		groups[group] = append(groups[group], i)
 	}
 	return groups
+}
+
+// briefStall lets the other goroutines go first, but outlasts no sleep or timeout.
+const briefStall = time.Microsecond
+
+// LongestStall returns the duration of the longest [Stall] in ds, or 0.
+func LongestStall(ds []Decision) (longest time.Duration) {
+	for _, d := range ds {
+		if d.IsStall() {
+			longest = max(longest, d.delay())
+		}
+	}
+	return longest
+}
+
+// ShortenStalls scales all stalls of a failure down by one factor, as far as p still fails, but
+// not below a microsecond for the longest. The result is at most an eighth too long. done is false
+// if the runs were used up before that.
+func ShortenStalls(ds []Decision, p Program) (least []Decision, done bool) {
+	least = ds
+	tooShort, enough := briefStall, LongestStall(ds)
+	for try := briefStall; enough > tooShort+tooShort/8; try = geometricMean(tooShort, enough) {
+		if !p.More() {
+			return least, false
+		}
+		if matched, same := p.Fails(scaleStalls(ds, try)); same {
+			least, enough = WithoutFingerprints(matched), try
+		} else {
+			tooShort = try
+		}
+	}
+	return least, true
+}
+
+func geometricMean(a, b time.Duration) time.Duration {
+	return time.Duration(math.Sqrt(float64(a) * float64(b)))
+}
+
+// scaleStalls returns a copy of ds whose stalls keep their proportions, with this longest one.
+func scaleStalls(ds []Decision, longest time.Duration) []Decision {
+	before := LongestStall(ds)
+	ds = slices.Clone(ds)
+	for i, d := range ds {
+		if d.IsStall() {
+			ds[i].arg = max(1, d.delay()*longest/before).String()
+		}
+	}
+	return ds
 }

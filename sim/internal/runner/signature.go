@@ -21,6 +21,7 @@ var (
 	fatalLine   = regexp.MustCompile(`(?m)^(?:\S*?|\S.*?\S)((?:panic|fatal error): .*)`) // the program may have left a line unfinished
 	stackPlace  = regexp.MustCompile(`^\s+\S*?([^/\s]+\.go:\d+)(?: |$)`)
 	runtimeFunc = regexp.MustCompile(`^\s*(?:panic|runtime|testing|internal)[./(]`)
+	panicOfTest = regexp.MustCompile(`^panic: .* at \S+_test\.go:\d+$`)
 	quoted      = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 	numberList  = regexp.MustCompile(`\[#(?:[ ,]+#)+\]`)
 	numbers     = regexp.MustCompile(`(?:0x[0-9a-fA-F]+|\b[0-9a-f]{8,}(?:-[0-9a-f]{4,})*\b|\d+(?:\.\d+)?(?:h|m|s|ms|µs|ns)?)+`)
@@ -53,6 +54,12 @@ func (s Signature) isCrash() bool {
 		strings.HasSuffix(text, TimedOut) || strings.Contains(text, DidNotEnd)
 }
 
+// isPanicOfTest reports whether the failure is a panic at a line of a test file.
+func (s Signature) isPanicOfTest() bool { return panicOfTest.MatchString(string(s)) }
+
+// isDataRace reports whether the failure is a report of the race detector.
+func (s Signature) isDataRace() bool { return strings.HasPrefix(string(s), dataRace) }
+
 // isLeak reports whether the failure is a goroutine that is stuck after its test.
 func (s Signature) isLeak() bool { return strings.Contains(string(s), StuckIn) }
 
@@ -62,6 +69,9 @@ const raceError = "race detected during execution of test"
 // raceWarning begins a report of the race detector.
 const raceWarning = "WARNING: DATA RACE\n"
 
+// dataRace begins the signature for such a report.
+const dataRace = "data race between "
+
 // racedBeforeSkip reports whether the last seed had a data race before it met a limit of the
 // simulator. Package testing would have reported the race only at the end of the test.
 func (c childResult) racedBeforeSkip() bool {
@@ -69,28 +79,35 @@ func (c childResult) racedBeforeSkip() bool {
 	return c.last.skipped && c.err != nil && strings.Contains(before, raceWarning)
 }
 
-// signature returns the signature of a child that has failed. Only Go's runtime and the race detector cannot
-// send messages, so their reports are taken from the output.
-func (c childResult) signature() Signature {
+// signature returns the signature of a child that has failed.
+func (c childResult) signature() Signature { return Signature(c.describe(mask)) }
+
+// headline is signature for readers, who need the numbers and the quoted words.
+func (c childResult) headline() string { return c.describe(shorten) }
+
+// describe returns a child's failure as one line, in which edit has changed the words of the test
+// or of the panic. Only Go's runtime and the race detector cannot send messages, so their reports
+// are taken from the output.
+func (c childResult) describe(edit func(string) string) string {
 	output := c.seedOutput()
 	_, race, hasRace := strings.Cut(output, raceWarning)
 	switch first := c.last.firstError; {
 	case hasRace && strings.HasSuffix(first, raceError), c.racedBeforeSkip():
-		return raceSignature(race)
+		return describeRace(race)
 	case Signature(first).isExit():
-		return Signature(first)
+		return first
 	case first != "":
 		place := errorPlace.FindString(first)
-		return Signature(place + mask(first[len(place):]))
+		return place + edit(first[len(place):])
 	case len(c.last.leaks) > 0:
-		return Signature(strings.Join(c.last.leaks, "; "))
+		return strings.Join(c.last.leaks, leakSeparator)
 	case c.last.crash != "":
-		return crashSignature(c.last.crash)
+		return describeCrash(c.last.crash, edit)
 	}
 	if all := fatalLine.FindAllStringSubmatchIndex(output, -1); len(all) > 0 && !c.wasKilled() {
-		return crashSignature(output[all[len(all)-1][2]:]) // the program may have logged a panic that it has recovered
+		return describeCrash(output[all[len(all)-1][2]:], edit) // the program may have logged a panic that it has recovered
 	}
-	return Signature(Ended + c.err.Error())
+	return Ended + c.err.Error()
 }
 
 // mask replaces the parts of an error that may differ between two runs.
@@ -99,8 +116,18 @@ func mask(text string) string {
 	return numberList.ReplaceAllString(text, "[#]")
 }
 
-// crashSignature returns the signature for the report of a panic or a fatal error.
-func crashSignature(report string) Signature {
+// maxHeadline is how many characters of an error a headline shows. The test's log has the rest.
+const maxHeadline = 300
+
+func shorten(text string) string {
+	if runes := []rune(text); len(runes) > maxHeadline {
+		return string(runes[:maxHeadline]) + "…"
+	}
+	return text
+}
+
+// describeCrash is [childResult.describe] for the report of a panic or a fatal error.
+func describeCrash(report string, edit func(string) string) string {
 	text, _, _ := strings.Cut(report, "\n")
 	text, _, _ = strings.Cut(text, " [recovered")
 	_, stack, _ := strings.Cut(report, "\ngoroutine ")
@@ -113,19 +140,19 @@ func crashSignature(report string) Signature {
 		place = callerPlace(stack)
 	}
 	if place != "" {
-		return Signature(mask(text) + " at " + place)
+		return edit(text) + " at " + place
 	}
-	return Signature(mask(text))
+	return edit(text)
 }
 
-// raceSignature returns the signature for a report of the race detector, which begins with the stacks of the two
-// accesses. Either may come first.
-func raceSignature(report string) Signature {
+// describeRace is [childResult.describe] for a report of the race detector, which begins with the
+// stacks of the two accesses. Either may come first.
+func describeRace(report string) string {
 	one, rest, _ := strings.Cut(report, "\n\n")
 	other, _, _ := strings.Cut(rest, "\n\n")
 	places := []string{callerPlace(one), callerPlace(other)}
 	slices.Sort(places)
-	return Signature("data race between " + strings.Join(places, " and "))
+	return dataRace + strings.Join(places, " and ")
 }
 
 // callerPlace returns the innermost line of the program in the stack of an access or a wait, so

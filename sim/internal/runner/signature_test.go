@@ -2,6 +2,7 @@ package runner
 
 import (
 	"errors"
+	"strings"
 	"testing"
 )
 
@@ -34,6 +35,20 @@ func TestSignature(t *testing.T) {
 		child := childResult{output: c.output, err: errors.New("exit status 3"), last: seedResult{firstError: c.firstError}}
 		if got := child.signature(); string(got) != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestHeadlineKeepsTheWords(t *testing.T) {
+	const wrong, panics = `x_test.go:12: got 11 and "a"`, "panic: index out of range [5] with length 3"
+	for want, child := range map[string]childResult{
+		wrong:                       {last: seedResult{firstError: wrong}},
+		panics:                      {last: seedResult{crash: panics}},
+		"fatal error: 7 are asleep": {output: "fatal error: 7 are asleep\n"},
+		"x_test.go:12:" + strings.Repeat("é", maxHeadline) + "…": {last: seedResult{firstError: "x_test.go:12:" + strings.Repeat("é", 5000)}},
+	} {
+		if got := child.headline(); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

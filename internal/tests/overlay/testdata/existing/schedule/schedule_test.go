@@ -27,13 +27,7 @@ func TestLockOrder(t *testing.T) {
 	go transfer(b, a)
 }
 
-func TestLateAnswer(t *testing.T) {
-	answer := make(chan int)
-	go func() {
-		time.Sleep(50 * time.Millisecond)
-		answer <- 1
-	}()
-}
+func TestLateAnswer(t *testing.T) { answerLate() }
 
 func TestForgottenDone(t *testing.T) {
 	open := new(sync.WaitGroup)
@@ -142,27 +136,9 @@ func TestSecondHalfOfASecond(t *testing.T) {
 	}
 }
 
-// The loser waits with the address of i, which is in the same closure as the channel.
-func TestHedge(t *testing.T) {
-	answers := make(chan int)
-	for _, i := range []int{1, 2} {
-		i := i
-		go func() { answers <- i }()
-	}
-	<-answers
-}
+func TestHedge(t *testing.T) { hedge() }
 
-type call struct {
-	done   chan *call
-	origin *call
-}
-
-// The value to send is in the heap, and leads back to the channel.
-func TestCallSendsItself(t *testing.T) {
-	c := &call{done: make(chan *call)}
-	c.origin = c
-	go func() { c.done <- c.origin }()
-}
+func TestCallSendsItself(t *testing.T) { sendCall() }
 
 // The deferred calls of a loop are in the heap, and refer to the mutex.
 func TestLocksInALoop(t *testing.T) {

@@ -23,8 +23,6 @@ func TestMain(m *testing.M) {
 // sometimes is true for about half of the seeds, without any decision.
 func sometimes() bool { return time.Now().Nanosecond() > 5e8 }
 
-func leak() { go func() { make(chan int) <- 1 }() }
-
 func TestLeaks(t *testing.T) { leak() }
 
 func TestLeaksAndIsFlaky(t *testing.T) {
