@@ -1,4 +1,4 @@
-package tun
+package wgquick_test
 
 import (
 	"encoding/binary"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/hal/tun"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -40,14 +41,28 @@ func segmentFrame(src netip.Addr, port uint16, i int) []byte {
 	return append(frame, tcp...)
 }
 
-func TestWireGuardCoalescesRunsOfSegments(t *testing.T) {
+// A steppedTUN reports when each Write begins and ends, and waits for the test both times.
+type steppedTUN struct {
+	wgtun.Device
+	step chan struct{}
+}
+
+func (s steppedTUN) Write(bufs [][]byte, offset int) (int, error) {
+	s.step <- struct{}{}
+	defer func() { s.step <- struct{}{} }()
+	return s.Device.Write(bufs, offset)
+}
+
+// This tests package tun. If it were there, go mod tidy would fetch wireguard-go for all its users.
+func TestWireGuardsTUNCoalescesRunsOfSegments(t *testing.T) {
 	testenv.Need(t, "tap", netlab.Available())
 	ns := netlab.New(t).Namespace("a")
-	var d *device
+	var d hal.Device
+	step := make(chan struct{})
 	if err := ns.Do(func() error {
 		packets, err := wgtun.CreateTUN("rt0", 1420)
 		if err == nil {
-			d, err = newDevice(packets)
+			d, err = tun.New(steppedTUN{packets, step})
 		}
 		return err
 	}); err != nil {
@@ -55,34 +70,39 @@ func TestWireGuardCoalescesRunsOfSegments(t *testing.T) {
 	}
 	defer d.Close()
 	ns.Run("ip", "link", "set", "rt0", "up")
-
-	// The whole batch is queued before the writer starts. The first run exceeds 64 KiB.
 	_, tx := netiftest.Queues(t, d)
-	v4, v6 := netip.MustParseAddr("198.18.0.1"), netip.MustParseAddr("fd77::1")
-	for port, run := range []struct {
-		src      netip.Addr
-		segments int
-	}{{v4, 70}, {v4, 1}, {v6, 20}, {v4, 2}} {
-		for i := range run.segments {
-			frame := segmentFrame(run.src, uint16(port+1), i)
+	send := func(src netip.Addr, port uint16, segments int) {
+		for i := range segments {
+			frame := segmentFrame(src, port, i)
 			f := netiftest.Alloc(t, tx, len(frame))
 			copy(f.Data, frame)
-			must(tx.Tx([]hal.Frame{f}))
+			if _, err := tx.Tx([]hal.Frame{f}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := tx.Flush(); err != nil {
+			t.Fatal(err)
 		}
 	}
-	written := make(chan struct{})
-	go d.DrainBuffers(func(refs []int) error {
-		defer close(written)
-		return d.write(refs)
-	})
-	<-written
+
+	// The whole batch is queued while a first packet holds the writer. The first run exceeds 64 KiB.
+	v4, v6 := netip.MustParseAddr("198.18.0.1"), netip.MustParseAddr("fd77::1")
+	send(v4, 1, 1)
+	<-step
+	send(v4, 2, 70)
+	send(v4, 3, 1)
+	send(v6, 4, 20)
+	send(v4, 5, 2)
+	for range 3 {
+		<-step
+	}
 
 	var table []byte
 	if err := ns.Do(func() (err error) { table, err = os.ReadFile("/proc/thread-self/net/dev"); return err }); err != nil {
 		t.Fatal(err)
 	}
 	_, counters, _ := strings.Cut(string(table), "rt0:")
-	if got := strings.Fields(counters)[1]; got != "5" {
-		t.Errorf("the kernel has received %s packets, want 5", got)
+	if got := strings.Fields(counters)[1]; got != "6" {
+		t.Errorf("the kernel has received %s packets, want 6", got)
 	}
 }
