@@ -41,7 +41,7 @@ func classify(s *shrinker, ds []decision.Decision) (outcome, []decision.Decision
 
 // pauseText returns the line that ends the cause of a failure of the kind outcomeTimed.
 func pauseText(ds []decision.Decision) string {
-	return fmt.Sprintf("it takes a pause of about %v, during which a sleep, timeout or ticker expires",
+	return fmt.Sprintf("it fails only if one of these is a pause of about %v, during which a sleep, timeout or ticker expires",
 		decision.LongestStall(ds).Round(shortestTimer))
 }
 
