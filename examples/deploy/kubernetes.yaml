@@ -13,8 +13,8 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "9090"
     spec:
-      # This must exceed the preStop sleep, plus the program's own wait for requests, plus 10 s for host.Close.
-      terminationGracePeriodSeconds: 30
+      # This must exceed the preStop sleep, plus the program's own wait for requests, plus 15 s for host.Close.
+      terminationGracePeriodSeconds: 35
       containers:
         - name: web-server
           image: registry.example/web-server:1
