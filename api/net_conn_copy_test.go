@@ -65,15 +65,23 @@ func (p *sizeProbe) Read(b []byte) (int, error) {
 	return 0, io.EOF
 }
 
-// A relay waits for a stream with a small buffer, but must not truncate a datagram.
+// A halfCloser is a sizeProbe with the method that tls.Conn has, and adapters for WebSocket lack.
+type halfCloser struct{ *sizeProbe }
+
+func (halfCloser) CloseWrite() error { return nil }
+
+// A relay waits for a stream with a small buffer, but must not truncate a message.
 func TestReadFromWaitsWithSmallBuffer(t *testing.T) {
 	eachKind(t, func(t *testing.T, r rig) {
 		c, _ := r.netTest().pair()
-		stream, datagrams := &sizeProbe{local: new(net.TCPAddr)}, &sizeProbe{local: new(net.UDPAddr)}
-		must1(io.Copy(c, stream))
-		must1(io.Copy(c, datagrams))
-		if stream.size > 4<<10 || datagrams.size < 65535 {
-			t.Errorf("the buffers have %d bytes for TCP, and %d for UDP", stream.size, datagrams.size)
+		for _, local := range []net.Addr{new(net.TCPAddr), new(net.UDPAddr), &net.UnixAddr{Net: "unix"}, &net.UnixAddr{Net: "unixpacket"}} {
+			plain, closer := &sizeProbe{local: local}, halfCloser{&sizeProbe{local: local}}
+			must1(io.Copy(c, plain))
+			must1(io.Copy(c, closer))
+			isStream := local.Network() == "tcp" || local.Network() == "unix"
+			if plain.size < 65535 || isStream && closer.size > 4<<10 || !isStream && closer.size < 65535 {
+				t.Errorf("%s: the buffer has %d bytes, and %d with CloseWrite", local.Network(), plain.size, closer.size)
+			}
 		}
 	})
 }

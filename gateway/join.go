@@ -34,7 +34,7 @@ type Counters struct {
 // Ringtail connection on every system, and on a [net.TCPConn] on Linux.
 //
 // Join needs less memory than two calls of [io.Copy]. While it waits, it holds no buffer for a
-// Ringtail connection, nor on Unix for a [net.TCPConn], and 4 KB for most other streams.
+// Ringtail connection, nor on Unix for a [net.TCPConn], and 4 KB for other streams with CloseWrite.
 //
 // If client is a UDP socket, Join copies datagrams, including empty ones, until a read fails. Both
 // sockets must then be connected; otherwise use [JoinPackets].

@@ -20,6 +20,8 @@ import (
 // A wrapped connection hides its type, as that of a proxy protocol does.
 type wrapped struct{ net.Conn }
 
+func (w wrapped) CloseWrite() error { return w.Close() }
+
 // Relays that have carried a message, and wait for the next, hold no large buffer.
 func TestIdleRelaysHoldNoLargeBuffer(t *testing.T) {
 	const relays, allowed = 100, 24 << 10 // bytes for each relay, with its sockets

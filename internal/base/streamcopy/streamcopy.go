@@ -2,11 +2,12 @@
 // that of a proxy protocol. A relay has thousands of them, and most are idle. So unlike [io.Copy], [Copy]
 // waits with a small buffer, and takes a large one only while more data is likely to be there.
 //
-// Don't use it for a reader of messages, which the small buffer would truncate.
+// Ask [IsStream] first, because the small buffer would truncate the messages of any other reader.
 package streamcopy
 
 import (
 	"io"
+	"net"
 	"sync"
 )
 
@@ -20,6 +21,26 @@ const tlsRecord = 16 << 10
 type largeBuffer [64 << 10]byte
 
 var largeBuffers = sync.Pool{New: func() any { return new(largeBuffer) }}
+
+// IsStream reports whether r is known to be a byte stream: a connection that can be half-closed, and
+// whose address isn't one for messages. A TCP address alone proves nothing. Adapters for WebSocket have
+// one, and many of them drop the part of a message that doesn't fit into the buffer of a read.
+func IsStream(r io.Reader) bool {
+	c, ok := r.(interface {
+		CloseWrite() error
+		LocalAddr() net.Addr
+	})
+	if !ok {
+		return false
+	}
+	switch a := c.LocalAddr().(type) {
+	case *net.UDPAddr:
+		return false
+	case *net.UnixAddr:
+		return a != nil && a.Net == "unix"
+	}
+	return true
+}
 
 // Copy copies from r to w until EOF, which is no error, and returns how many bytes w has accepted.
 func Copy(w io.Writer, r io.Reader) (written int64, err error) {
