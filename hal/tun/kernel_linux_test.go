@@ -29,7 +29,7 @@ func namespace(t *testing.T) *netlab.Namespace {
 }
 
 // The kernel and a host reach each other, by IPv4 and by IPv6, with ping and TCP.
-func TestKernel(t *testing.T) { reachKernel(t, namespace(t), true) }
+func TestKernel(t *testing.T) { reachKernel(t, namespace(t), gso{rx: true, tx: true}) }
 
 func TestUDPGSO(t *testing.T) {
 	ns := namespace(t)
@@ -42,16 +42,16 @@ func TestUDPGSO(t *testing.T) {
 	})
 }
 
-// The next program on a persistent interface may not expect GSO packets.
-func TestCloseTurnsOffloadsOff(t *testing.T) {
+// The next program on a persistent interface may not expect partial checksums, even if we never call Close.
+func TestPersistentInterfaceHasOffloadsOff(t *testing.T) {
 	ns := namespace(t)
 	testenv.Programs(t, "tap", "ethtool")
-	isOn := func() bool { return strings.Contains(ns.Run("ethtool", "-k", "rt0"), "tx-tcp-segmentation: on") }
-	dev := netiftest.Open(t, ns, "tun:rt0?persist")
-	before := isOn()
-	dev.Close()
-	if after := isOn(); !before || after {
-		t.Errorf("TSO is on before Close: %v, and after it: %v", before, after)
+	ns.Run("ip", "tuntap", "add", "dev", "rt2", "mode", "tun")
+	for spec, want := range map[string]string{"tun:rt0": "on", "tun:rt1?persist": "off", "tun:rt2": "off"} {
+		name := netiftest.Open(t, ns, spec).Info().Name
+		if !strings.Contains(ns.Run("ethtool", "-k", name), "tx-checksumming: "+want) {
+			t.Errorf("%s: the checksum offload isn't %s", spec, want)
+		}
 	}
 }
 
@@ -70,7 +70,7 @@ func TestFromFDOfInterface(t *testing.T) {
 	if i := dev.Info(); i.Name != "rt0" || !i.PointToPoint {
 		t.Errorf("%+v", i)
 	}
-	reachKernelOn(t, ns, dev, false)
+	reachKernelOn(t, ns, dev, gso{})
 }
 
 func TestFromFDRefusesInterface(t *testing.T) {
@@ -97,7 +97,7 @@ func TestInterfaceOfAnotherProgram(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ns := namespace(t)
 			leaveOffloadsOn(t, ns, queues)
-			reachKernel(t, ns, queues == 0)
+			reachKernel(t, ns, gso{tx: queues == 0})
 		})
 	}
 }
@@ -145,13 +145,16 @@ func attach(t *testing.T, ns *netlab.Namespace, flags uint16) (fd int) {
 	return fd
 }
 
+// gso says in which directions packets exceed the MTU.
+type gso struct{ rx, tx bool }
+
 // reachKernel opens a host on the interface rt0, and exchanges pings and streams with the kernel.
-func reachKernel(t *testing.T, ns *netlab.Namespace, wantGSO bool) {
+func reachKernel(t *testing.T, ns *netlab.Namespace, wantGSO gso) {
 	reachKernelOn(t, ns, netiftest.Open(t, ns, "tun:rt0?host=10.77.0.1/24&host=fd77::1/64"), wantGSO)
 }
 
-// reachKernelOn is reachKernel for an open device. wantGSO is whether packets exceed the MTU.
-func reachKernelOn(t *testing.T, ns *netlab.Namespace, dev hal.Device, wantGSO bool) {
+// reachKernelOn is reachKernel for an open device.
+func reachKernelOn(t *testing.T, ns *netlab.Namespace, dev hal.Device, wantGSO gso) {
 	host, err := ringtail.Open(ringtail.Config{
 		Device: dev,
 		Addrs:  []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24"), netip.MustParsePrefix("fd77::2/64")},
@@ -191,8 +194,8 @@ func reachKernelOn(t *testing.T, ns *netlab.Namespace, dev hal.Device, wantGSO b
 		exchange(t, kernels, func() (net.Conn, error) { return host.Net().Dial("tcp", kernels.Addr().String()) })
 
 		rx, tx := between.RxPackets-before.RxPackets, hal.StatsOf(dev).TxPackets-between.TxPackets
-		if fewest := uint64(exchanged / 1500); (rx < fewest) != wantGSO || (tx < fewest) != wantGSO {
-			t.Errorf("%s: %d packets from the kernel and %d to it, want GSO: %v", a.ours, rx, tx, wantGSO)
+		if fewest := uint64(exchanged / 1500); (gso{rx < fewest, tx < fewest}) != wantGSO {
+			t.Errorf("%s: %d packets from the kernel and %d to it, want GSO: %+v", a.ours, rx, tx, wantGSO)
 		}
 		exchangeDatagrams(t, ns, host, a.ours)
 	}
