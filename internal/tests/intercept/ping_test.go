@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -88,6 +89,27 @@ func TestPingRefusal(t *testing.T) {
 		mirror.Close()
 		_, _, err = read(c)
 		expectError(r.T, "a linger of 0", err, prohibited)
+	})
+}
+
+// The pings that arrive before the program has decided get its refusal too.
+func TestRefusalAnswersEachPing(t *testing.T) {
+	eachRig(t, func(r rig) {
+		const pings = 3
+		in, c := r.intercept(r.icmp, api.InterceptConfig{}), r.socket(r.icmp)
+		for n := range pings {
+			must(c.WriteToUDPAddrPort(echo(r.request, byte(n), 56), r.host(0)))
+		}
+		request := must(in.Next())
+		sent := func() uint64 {
+			time.Sleep(time.Millisecond) // virtual, so both hosts have finished their work
+			return r.proxyHost.Stats().Interfaces[0].TxPackets
+		}
+		before := sent()
+		request.Refuse()
+		if n := sent() - before; n < pings {
+			r.Errorf("%d pings get %d answers", pings, n)
+		}
 	})
 }
 
