@@ -25,7 +25,8 @@ type publishedModule struct {
 	namespace     *netlab.Namespace
 }
 
-func download(t *testing.T, module string) publishedModule {
+// download copies a module, and prepares the search of some packages, or else of its root.
+func download(t *testing.T, module string, packages ...string) publishedModule {
 	if !*published {
 		t.Skip("needs -published")
 	}
@@ -47,7 +48,8 @@ func download(t *testing.T, module string) publishedModule {
 	}
 	run("list", "-deps", "-test", "./...") // downloads what the namespace cannot
 	// The workspace of -sim.all may need further files of modules.
-	if out, err := exec.Command(m.ringtail, "sim", "test", "-C", m.dir, "-sim.all", "-n").CombinedOutput(); err != nil {
+	dryRun := append([]string{"sim", "test", "-C", m.dir, "-sim.all", "-n"}, packages...)
+	if out, err := exec.Command(m.ringtail, dryRun...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return m
@@ -119,7 +121,7 @@ func TestPublishedReadsOfTestsAreExcused(t *testing.T) {
 		{"github.com/vulcand/oxy/v2@v2.3.2", "./forward"},
 		{"github.com/gorilla/websocket@v1.5.3", "."},
 	} {
-		m := download(t, c.module)
+		m := download(t, c.module, c.packages)
 		r := m.test(t, m.ringtail, "sim test -sim.all -sim.date=2027-03-31 "+c.packages)
 		if strings.Contains(r.stderr, programsRead) {
 			t.Errorf("%s is blamed:\n%s", c.module, r.stderr)
