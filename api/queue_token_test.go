@@ -110,7 +110,8 @@ func TestWaitAny(t *testing.T) {
 
 func TestCancel(t *testing.T) {
 	eachKind(t, func(t *testing.T, r rig) {
-		_, cqd := r.pair()
+		sqd, cqd := r.pair()
+		defer r.server.Close(sqd) // or else Exit would wait to deliver the beginning of the push
 		pop := must1(r.client.Pop(cqd))
 		must(r.client.Cancel(pop))
 		r.fails("the pop", wait(t, r.client, pop).Err, syscall.ECANCELED)
