@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 )
 
 // waitSize is the size of a read that will probably wait. It is no power of two, because messages of such
@@ -17,6 +18,13 @@ const waitSize = 4000
 
 // tlsRecord is the most that one read of a TLS connection returns (RFC 8446, section 5.1).
 const tlsRecord = 16 << 10
+
+// After a full record the next one usually follows, and reading it in one piece saves a write. But the
+// stream may also stay silent for hours. So only maxGuesses reads of a process try that at a time.
+const maxGuesses = 16
+
+// guesses counts the reads in progress that have a large buffer only because of a full record.
+var guesses atomic.Int32
 
 type largeBuffer [64 << 10]byte
 
@@ -45,14 +53,24 @@ func IsStream(r io.Reader) bool {
 // Copy copies from r to w until EOF, which is no error, and returns how many bytes w has accepted.
 func Copy(w io.Writer, r io.Reader) (written int64, err error) {
 	small := make([]byte, waitSize)
-	var large *largeBuffer // nil while the next read will probably wait
-	for burst := 0; err == nil; {
+	filled, burst := false, 0 // burst counts the bytes since the last read that has left room in its buffer
+	for err == nil {
+		guessed := !filled && burst == tlsRecord && mayGuess()
+		if !filled {
+			burst = 0
+		}
 		b := small
-		if large != nil {
+		var large *largeBuffer
+		if filled || guessed {
+			large = largeBuffers.Get().(*largeBuffer)
 			b = large[:]
 		}
 		var n int
 		n, err = r.Read(b)
+		if guessed {
+			guesses.Add(-1)
+		}
+		filled, burst = n == len(b), burst+n
 		if n > 0 {
 			m, failed := w.Write(b[:n])
 			written += int64(m)
@@ -60,20 +78,21 @@ func Copy(w io.Writer, r io.Reader) (written int64, err error) {
 				return written, failed
 			}
 		}
-		burst += n // the bytes since the last read that has left room in its buffer
-		expectsMore := n == len(b) || burst == tlsRecord
-		if n < len(b) {
-			burst = 0
-		}
-		if expectsMore && large == nil {
-			large = largeBuffers.Get().(*largeBuffer)
-		} else if !expectsMore && large != nil {
+		if large != nil {
 			largeBuffers.Put(large)
-			large = nil
 		}
 	}
 	if err == io.EOF {
 		err = nil
 	}
 	return written, err
+}
+
+// mayGuess counts one more read in guesses, unless there are too many.
+func mayGuess() bool {
+	if guesses.Add(1) > maxGuesses {
+		guesses.Add(-1)
+		return false
+	}
+	return true
 }

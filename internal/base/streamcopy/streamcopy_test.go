@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 )
 
 // A source returns its data in chunks, one after another, and records the size of each read's buffer.
@@ -51,6 +52,39 @@ func TestBufferSizes(t *testing.T) {
 			t.Errorf("%s: the buffers are %v, want %v", name, s.buffers, c.buffers)
 		}
 	}
+}
+
+// A silence is a reader that records the size of its buffer, and returns EOF when end is closed.
+type silence struct {
+	end    chan struct{}
+	buffer int
+}
+
+func (s *silence) Read(p []byte) (int, error) {
+	s.buffer = len(p)
+	<-s.end
+	return 0, io.EOF
+}
+
+func TestFewStreamsWaitWithLargeBufferAfterFullRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for round := range 2 { // the second round shows that streams that have ended no longer count
+			end, large := make(chan struct{}), 0
+			for range 3 * maxGuesses {
+				s := &silence{end: end}
+				go Copy(io.Discard, io.MultiReader(bytes.NewReader(make([]byte, tlsRecord)), s))
+				synctest.Wait()
+				if s.buffer > waitSize {
+					large++
+				}
+			}
+			close(end)
+			synctest.Wait()
+			if large != maxGuesses {
+				t.Errorf("round %d: %d streams wait with a large buffer, want %d", round, large, maxGuesses)
+			}
+		}
+	})
 }
 
 type failingWriter struct{ err error }
