@@ -68,6 +68,7 @@ func TestIdleRelaysHoldNoLargeBuffer(t *testing.T) {
 		before := liveHeap()
 		for range relays {
 			start(ctx, &running)
+			buffers.Get() // otherwise relays that still point to a pooled buffer would share one
 		}
 		if each := (liveHeap() - before) / relays; each > allowed {
 			t.Errorf("%s: an idle relay holds %d bytes", name, each)
