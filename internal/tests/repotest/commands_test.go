@@ -62,8 +62,8 @@ func (k checker) check(c command) error {
 		return k.checkGo(c.dir, args)
 	case path.Base(program) == "ringtail":
 		return k.checkRingtail(args)
-	case strings.HasPrefix(program, "./") && k.filesOf(path.Join("examples/docs", program), false) != nil:
-		return nil // the program that a guide builds: a test in examples/docs runs the command
+	case strings.HasPrefix(program, "./") && k.isExample(program):
+		return nil // the program that a guide builds: a test in examples runs the command
 	case strings.Contains(program, "/") && !path.IsAbs(program):
 		source, err := os.ReadFile(filepath.Join(k.root, c.dir, program))
 		if err != nil || program != ".ci/run" {
@@ -72,6 +72,10 @@ func (k checker) check(c command) error {
 		return checkSteps(string(source), args)
 	}
 	return nil
+}
+
+func (k checker) isExample(name string) bool {
+	return k.filesOf(path.Join("examples", name), false) != nil || k.filesOf(path.Join("examples/docs", name), false) != nil
 }
 
 // checkSteps checks the arguments of .ci/run, whose text is script.
