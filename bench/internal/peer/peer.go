@@ -10,6 +10,7 @@ import (
 const (
 	Veth  = "veth"  // between two namespaces
 	Made  = "made"  // an interface that the server makes in the client's namespace: TAP, TUN
+	TUN   = "tun"   // leads from the client to a transparent proxy, behind which the C server has the address
 	Memif = "memif" // DPDK's shared memory, with the generator at the other end
 )
 
@@ -31,7 +32,8 @@ type Peer struct {
 
 	// Words are a role of this program and its arguments. {if}, {addr} and {host} stand for the
 	// interface, the server's address with its prefix length, and that of the client. {dir} is the
-	// folder of the run's [workload.Tools], and {socket} is the socket of the cable Memif.
+	// folder of the run's [workload.Tools], {netns} is the name of the client's namespace, and {socket}
+	// is the socket of the cable Memif.
 	Words []string
 
 	// C is the command of a server in C, instead of Words and with the same placeholders.

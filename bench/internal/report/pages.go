@@ -17,6 +17,7 @@ func (r *Result) Manual() map[string]string {
 		"TLS":       r.tls(),
 		"APIs":      r.apis(),
 		"open loop": r.openLoop(), "proxy": r.proxies(),
+		"tunnels": r.tunnels(), "partial load": r.partialLoad(),
 	}
 }
 
@@ -106,10 +107,31 @@ func (r *Result) proxies() string {
 		line{"example load-balancer", rates(dpdkBalancer)}, line{"net API with `io.Copy`", rates(dpdkNet)})
 }
 
+// tunnels returns the table of the transparent proxies.
+func (r *Result) tunnels() string {
+	var lines []line
+	for _, row := range Rows {
+		if row.Peer == tunByName {
+			byFD := Key{tunByFD, tunGVisor, row.Workload, row.Figure}
+			lines = append(lines, line{strings.TrimSuffix(row.Work, byTUN), []Key{row.Key, byFD}})
+		}
+	}
+	return r.grid("| workload | `tun:NAME` | `tun.FromFD` |", true, lines...)
+}
+
+// partialLoad returns the table of a service that is not saturated.
+func (r *Result) partialLoad() string {
+	of := func(name string, figure workload.Figure) []Key { return []Key{{build, goBuild, name, figure}} }
+	return r.grid("| load | Ringtail against the kernel |", true,
+		line{"10 %: CPU time for a request", of("open-10", workload.RequestCPU)},
+		line{"40 %: CPU time for a request", of("open-40", workload.RequestCPU)},
+		line{"40 %: median latency", of("open-40", workload.P50)},
+		line{"40 %: p99", of("open-40", workload.P99)})
+}
+
 // otherLosses are the rows behind "Where Ringtail loses" that no other table of the manual shows.
 var otherLosses = []Key{
 	{build, goBuild, "relay", workload.Rate},
-	{build, goBuild, "open-10", workload.RequestCPU},
 	{build, goBuild, "random", workload.P50},
 	{build, goBuild, "fan-out", workload.Rate},
 	{packetNet, goNet, "grpc-up", workload.Rate},
@@ -151,19 +173,22 @@ func (r *Result) scaling(knownMachine string) string {
 
 // The rows on the first screen of README.md.
 var (
-	httpHeadline = Key{build, goBuild, "json-1000", workload.Rate}
-	echoHeadline = Key{dpdkServer, fStack, "dpdk-64", workload.Rate}
+	tunHeadline   = Key{tunByName, tunGVisor, "bulk-down", workload.Rate}
+	tunFDHeadline = Key{tunByFD, tunGVisor, "bulk-down", workload.Rate}
+	httpHeadline  = Key{build, goBuild, "json-1000", workload.Rate}
+	echoHeadline  = Key{dpdkServer, fStack, "dpdk-64", workload.Rate}
 )
 
 // headlineText has no absolute figure, because the machine's speed varies between rounds.
-const headlineText = `On one core, an unchanged net/http server runs **%.1f times as fast as on the kernel's TCP** (packet socket, over a veth pair).
-Ringtail's event-loop server echoes 64 bytes **%.1f times as fast as F-Stack**, a stack in C (DPDK, over shared memory).
-See [the wins and losses](#how-fast).
+const headlineText = `- **[VPN clients and transparent proxies](docs/guides/proxy.md)** download **%.0f times as fast as on gVisor** with Linux's TUN offloads, and %.0f times without.
+- **Servers that are saturated with small messages.** Unchanged net/http runs **%.1f times as fast as on the kernel**. Our event loop on DPDK echoes
+  **%.1f times as fast as F-Stack**, a stack in C.
 `
 
 // Readme returns the generated blocks of README.md in Markdown, by their names.
 func (r *Result) Readme() map[string]string {
-	return map[string]string{"headline": fmt.Sprintf(headlineText, r.find(httpHeadline).Median, r.find(echoHeadline).Median)}
+	ratio := func(k Key) float64 { return r.find(k).Median }
+	return map[string]string{"headline": fmt.Sprintf(headlineText, ratio(tunHeadline), ratio(tunFDHeadline), ratio(httpHeadline), ratio(echoHeadline))}
 }
 
 // find returns the ratio of a row, which r must have.

@@ -21,6 +21,10 @@ const (
 	xdpCache   = "ours-afxdp-cache"
 	gnet       = "kernel-gnet"
 
+	tunByName = "ours-tun"
+	tunByFD   = "ours-tun-fd"
+	tunGVisor = "gvisor-tun"
+
 	dpdk          = "ours-dpdk"
 	dpdkNet       = "ours-dpdk-net"
 	dpdkServer    = "ours-dpdk-server"
@@ -42,6 +46,7 @@ const (
 // Endings of [Row.Work].
 const (
 	byDPDK          = ", DPDK"
+	byTUN           = ", TUN"
 	byBuild         = ", packet socket, `ringtail build`"
 	onKernelAddress = ", packet socket, `--addr kernel`"
 )
@@ -55,6 +60,7 @@ var opponents = map[string]string{
 	gnet:          "kernel, gnet",
 	packetNet:     "Ringtail on an address of its own",
 	"gvisor-xdp":  "gVisor's netstack",
+	tunGVisor:     "gVisor's netstack",
 	barePacket:    "busy-polled packet socket in C, no stack",
 	dpdk:          "a loop with batches",
 	dpdkNet:       "the net API",
@@ -126,6 +132,18 @@ var Rows = []Row{
 	{"TCP echo, 10,000 connections, queue API" + byDPDK, Key{dpdk, dpdkNet, "dpdk-10000", workload.Rate}, unlisted},
 	{"a connection for each echo" + byDPDK, Key{dpdkServer, dpdkNet, "dpdk-connect", workload.Rate}, unlisted},
 	{"a connection for each echo, queue API" + byDPDK, Key{dpdk, dpdkNet, "dpdk-connect", workload.Rate}, unlisted},
+
+	// The manual's table of tunnels has a line for each of these pairs.
+	{"download" + byTUN, Key{tunByName, tunGVisor, "bulk-down", workload.Rate}, unlisted},
+	{"download" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "bulk-down", workload.Rate}, unlisted},
+	{"upload" + byTUN, Key{tunByName, tunGVisor, "bulk-up", workload.Rate}, unlisted},
+	{"upload" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "bulk-up", workload.Rate}, unlisted},
+	{"echoes on 64 connections" + byTUN, Key{tunByName, tunGVisor, "echo-64", workload.Rate}, unlisted},
+	{"echoes on 64 connections" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "echo-64", workload.Rate}, unlisted},
+	{"a connection for each request" + byTUN, Key{tunByName, tunGVisor, "connect", workload.Rate}, unlisted},
+	{"a connection for each request" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "connect", workload.Rate}, unlisted},
+	{"UDP echo: round trip" + byTUN, Key{tunByName, tunGVisor, "udp-rtt", workload.P50}, unlisted},
+	{"UDP echo: round trip" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "udp-rtt", workload.P50}, unlisted},
 
 	{"net/http, JSON, 1,000 connections" + byBuild, Key{build, goBuild, "json-1000", workload.Rate}, unchanged},
 	{"net/http, JSON, 1,000 connections: p99" + byBuild, Key{build, goBuild, "json-1000", workload.P99}, unlisted},
