@@ -180,7 +180,8 @@ var (
 )
 
 // headlineText has no absolute figure, because the machine's speed varies between rounds.
-const headlineText = `- **[VPN clients and transparent proxies](docs/guides/proxy.md)** download **%.0f times as fast as on gVisor** with Linux's TUN offloads, and %.0f times without.
+const headlineText = `- **[VPN clients and transparent proxies](docs/guides/proxy.md)** download **%.0f times as fast as on gVisor**, and %.0f times when Ringtail
+  can use Linux's TUN offloads (gVisor ran without them).
 - **Servers that are saturated with small messages.** Unchanged net/http runs **%.1f times as fast as on the kernel**. Our event loop on DPDK echoes
   **%.1f times as fast as F-Stack**, a stack in C.
 `
@@ -188,7 +189,7 @@ const headlineText = `- **[VPN clients and transparent proxies](docs/guides/prox
 // Readme returns the generated blocks of README.md in Markdown, by their names.
 func (r *Result) Readme() map[string]string {
 	ratio := func(k Key) float64 { return r.find(k).Median }
-	return map[string]string{"headline": fmt.Sprintf(headlineText, ratio(tunHeadline), ratio(tunFDHeadline), ratio(httpHeadline), ratio(echoHeadline))}
+	return map[string]string{"headline": fmt.Sprintf(headlineText, ratio(tunFDHeadline), ratio(tunHeadline), ratio(httpHeadline), ratio(echoHeadline))}
 }
 
 // find returns the ratio of a row, which r must have.
