@@ -168,44 +168,84 @@ func listenAnywhere(t *testing.T, h *ringtail.Host) net.Listener {
 	return ln
 }
 
-// Shutdown refuses new connections, and waits until the program has closed the others.
+// Shutdown refuses new connections, and waits until the program has closed those that it has accepted.
+// It does not wait for an idle connection that the program has dialed.
 func TestKernelShutdownWaits(t *testing.T) {
-	h := openKernel(t, ringtail.Config{})
+	accepts := map[string]func(*testing.T, *ringtail.Host) (string, func() error){"queue": acceptQueue}
+	if runtime.GOOS == "linux" { // on other systems a host does not see what package net accepts
+		accepts["net"] = acceptConn
+	}
+	for name, accept := range accepts {
+		t.Run(name, func(t *testing.T) {
+			h := openKernel(t, ringtail.Config{})
+			addr, closeAccepted := accept(t, h)
+			other := listenAnywhere(t, openKernel(t, ringtail.Config{}))
+			if _, err := h.Net().Dial("tcp", other.Addr().String()); err != nil {
+				t.Fatal(err)
+			}
+			down := make(chan error, 1)
+			go func() { down <- h.Shutdown(t.Context()) }()
+			select {
+			case err := <-down:
+				t.Fatalf("it did not wait: %v", err)
+			case <-time.After(50 * time.Millisecond):
+			}
+			if err := errors.Join(closeAccepted(), <-down); err != nil {
+				t.Error(err)
+			}
+			if c, err := net.Dial("tcp", addr); err == nil {
+				c.Close()
+				t.Error("the listener is open")
+			}
+		})
+	}
+}
+
+// acceptConn accepts a client through the net API. It returns the listener's address, and a function
+// that closes the connection.
+func acceptConn(t *testing.T, h *ringtail.Host) (string, func() error) {
 	ln := listenAnywhere(t, h)
-	peer, err := net.Dial("tcp", ln.Addr().String())
+	connectClient(t, ln.Addr().String())
+	c, err := ln.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer peer.Close()
-	accepted, err := ln.Accept()
+	return ln.Addr().String(), c.Close
+}
+
+// acceptQueue is acceptConn for the queue API.
+func acceptQueue(t *testing.T, h *ringtail.Host) (string, func() error) {
+	lib := h.LibOS()
+	ln, err := lib.Socket(api.TCP)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dialed, err := h.Net().Dial("tcp", listenAnywhere(t, openKernel(t, ringtail.Config{})).Addr().String())
+	if err := lib.Listen(ln, 1); err != nil {
+		t.Fatal(err)
+	}
+	addr, err := lib.LocalAddr(ln)
 	if err != nil {
 		t.Fatal(err)
 	}
-	down := make(chan error, 1)
-	go func() { down <- h.Shutdown(t.Context()) }()
-	if runtime.GOOS == "linux" { // on other systems a host does not track accepted connections
-		dialed.Close()
-	} else {
-		accepted.Close()
+	connectClient(t, addr.String())
+	token, err := lib.Accept(ln)
+	if err != nil {
+		t.Fatal(err)
 	}
-	select {
-	case err := <-down:
-		t.Errorf("it did not wait: %v", err)
-	case <-time.After(50 * time.Millisecond):
+	c, err := lib.Wait(t.Context(), token)
+	if err := errors.Join(err, c.Err); err != nil {
+		t.Fatal(err)
 	}
-	accepted.Close()
-	dialed.Close()
-	if err := <-down; err != nil {
-		t.Error(err)
+	return addr.String(), func() error { return lib.Close(c.New) }
+}
+
+// connectClient keeps a connection of package net to addr until the test ends.
+func connectClient(t *testing.T, addr string) {
+	c, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if c, err := net.Dial("tcp", ln.Addr().String()); err == nil {
-		c.Close()
-		t.Error("the listener is open")
-	}
+	t.Cleanup(func() { c.Close() })
 }
 
 // The connections of an HTTP server end before the host.
