@@ -102,7 +102,7 @@ func TestRefusalAnswersEachPing(t *testing.T) {
 		}
 		request := must(in.Next())
 		sent := func() uint64 {
-			time.Sleep(time.Millisecond) // virtual, so both hosts have finished their work
+			time.Sleep(time.Second) // virtual, and longer than a host may defer a write
 			return r.proxyHost.Stats().Interfaces[0].TxPackets
 		}
 		before := sent()
