@@ -46,7 +46,9 @@ func TestHostSleepsBesideAWritableDevice(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	const datagrams, size = 50, 1000 // too many for the device, but too few to block the writer
+	// These are too many for the device. They fill less than half of the socket's send buffer, so no write waits.
+	const datagrams, size = 20, 1000
+	conn.SetDeadline(time.Now().Add(testenv.Patience))
 	for _, i := range []int{0, 1, 0} {
 		for range datagrams {
 			if _, err := conn.WriteTo(make([]byte, size), &net.UDPAddr{IP: net.IPv4(10, 0, byte(i), 2), Port: 9}); err != nil {
