@@ -224,13 +224,30 @@ func drain(s *socket) {
 // sleeps fails unless Wait sleeps until its deadline.
 func sleeps(t *testing.T, s hal.Sleeper) {
 	t.Helper()
+	if returnsEarly(t, s) {
+		t.Fatal("Wait returned before its deadline, for no reason")
+	}
+}
+
+// sleepsAgain is sleeps after a descriptor has been ready. A slow thread in Go's poller may still
+// report that event, which ends one Wait.
+func sleepsAgain(t *testing.T, s hal.Sleeper) {
+	t.Helper()
+	for range 10 {
+		if !returnsEarly(t, s) {
+			return
+		}
+	}
+	t.Fatal("Wait keeps returning before its deadline")
+}
+
+func returnsEarly(t *testing.T, s hal.Sleeper) bool {
+	t.Helper()
 	deadline := time.Now().Add(5 * time.Millisecond)
 	if err := s.Wait(deadline); err != nil {
 		t.Fatal(err)
 	}
-	if time.Now().Before(deadline) {
-		t.Fatal("Wait returned before its deadline, for no reason")
-	}
+	return time.Now().Before(deadline)
 }
 
 func TestEpollSleeper(t *testing.T) {
@@ -255,7 +272,7 @@ func TestEpollSleeper(t *testing.T) {
 			ends(t, s, nil)
 			ends(t, s, nil) // the packet was not read yet
 			drain(a)
-			sleeps(t, s)
+			sleepsAgain(t, s)
 		}
 	})
 	t.Run("wake", func(t *testing.T) {
@@ -278,7 +295,7 @@ func TestEpollSleeper(t *testing.T) {
 		for err := error(nil); err == nil; {
 			_, err = syscall.Write(a.fd, packet)
 		}
-		sleeps(t, s)
+		sleepsAgain(t, s)
 		done := waiting(s)
 		for err := error(nil); err == nil; {
 			_, err = syscall.Read(b.fd, packet)
@@ -287,7 +304,7 @@ func TestEpollSleeper(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.SetWritable(false)
-		sleeps(t, s)
+		sleepsAgain(t, s)
 	})
 	t.Run("selected queues", func(t *testing.T) {
 		full, far := socketPair(t)
@@ -300,7 +317,7 @@ func TestEpollSleeper(t *testing.T) {
 		ends(t, s, nil) // SetWritable wakes
 		ends(t, s, nil) // the other device is writable
 		s.(hal.TxSelector).SelectTx(&full.tx)
-		sleeps(t, s)
+		sleepsAgain(t, s)
 		s.(hal.TxSelector).SelectTx(&full.tx, &free.tx)
 		ends(t, s, nil)
 		s.(hal.TxSelector).SelectTx(&full.tx)
@@ -316,14 +333,14 @@ func TestEpollSleeper(t *testing.T) {
 		a, peer := socketPair(t)
 		b, rx, tx := notifying()
 		s := newSleeper(t, a, b)
+		tx.notify()
 		sleeps(t, s)
 		rx.notify()
 		ends(t, s, nil)
 		syscall.Write(peer.fd, packet)
 		ends(t, s, nil)
 		syscall.Read(a.fd, make([]byte, 100))
-		tx.notify()
-		sleeps(t, s)
+		sleepsAgain(t, s)
 	})
 	t.Run("close", func(t *testing.T) {
 		a, _ := socketPair(t)
