@@ -193,6 +193,10 @@ func reachKernelOn(t *testing.T, ns *netlab.Namespace, dev hal.Device, wantGSO g
 		}
 		exchange(t, kernels, func() (net.Conn, error) { return host.Net().Dial("tcp", kernels.Addr().String()) })
 
+		// The kernel may have read a burst before the device has counted it.
+		testenv.WaitUntil(t, "the device counts all that it has sent", func() bool {
+			return hal.StatsOf(dev).TxBytes-between.TxBytes >= exchanged
+		})
 		rx, tx := between.RxPackets-before.RxPackets, hal.StatsOf(dev).TxPackets-between.TxPackets
 		if fewest := uint64(exchanged / 1500); (gso{rx < fewest, tx < fewest}) != wantGSO {
 			t.Errorf("%s: %d packets from the kernel and %d to it, want GSO: %+v", a.ours, rx, tx, wantGSO)
