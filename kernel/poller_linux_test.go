@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -22,6 +23,7 @@ func TestReaderIsPreempted(t *testing.T) {
 	defer lib.Exit()
 	config := api.ListenConfig{Net: lib.Net(), NoNetSockets: true}
 	conn := must1(config.ListenPacket(t.Context(), "udp4", "127.0.0.1:0"))
+	conn.SetDeadline(time.Now().Add(testenv.Patience))
 	sender := exec.Command("bash", "-c", fmt.Sprintf("sleep 0.3; echo >/dev/udp/127.0.0.1/%d", conn.LocalAddr().(*net.UDPAddr).Port))
 	must(sender.Start())
 	defer sender.Wait()
