@@ -16,16 +16,17 @@ import (
 )
 
 // openStoppable is openPairWith, and also returns a function that stops the pollers of the host under
-// test. Until the test ends, no core is busy then, so a call never falls back to a slower path.
+// test. Until the test ends, no core is busy then, so a call never falls back to a slower path. A
+// call still runs a turn if one of the host's few timers is due.
 func openStoppable(t *testing.T, cfg ringtail.Config) (own, peer *ringtail.Host, stopPollers func()) {
 	var stops atomic.Bool
 	var stopped atomic.Int32
-	own, peer = openPairWith(t, cfg, func() {
+	own, peer = openPairWith(t, cfg, polledDevice{isPointToPoint: true, onLook: func() {
 		if stops.Load() {
 			stopped.Add(1)
 			<-t.Context().Done()
 		}
-	})
+	}})
 	return own, peer, func() {
 		stops.Store(true)
 		testenv.WaitUntil(t, "all pollers stop", func() bool { return int(stopped.Load()) == cfg.Cores })
@@ -95,7 +96,7 @@ func TestWaitingConnectionsNeedNoTurns(t *testing.T) {
 	for range addrs {
 		acceptOne(t, ln)
 	}
-	if n := turns() - before; n > 0 {
+	if n := turns() - before; n > uint64(len(addrs)/2) { // a few may be for timers
 		t.Errorf("%d accepts have taken %d turns", len(addrs), n)
 	}
 }

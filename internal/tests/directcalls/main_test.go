@@ -24,6 +24,9 @@ const ownAddr, peerAddr = "10.0.0.3:7", "10.0.0.1:7"
 type polledDevice struct {
 	hal.Device
 	onLook func() // is called by a poller that waits for frames
+
+	// A host on a point-to-point link has no watchdog, which runs turns in place of a late poller.
+	isPointToPoint bool
 }
 
 type polledQueue struct {
@@ -39,6 +42,12 @@ func (q polledQueue) Look() (bool, time.Duration) {
 	return false, time.Millisecond
 }
 
+func (d polledDevice) Info() hal.Info {
+	info := d.Device.Info()
+	info.PointToPoint = d.isPointToPoint
+	return info
+}
+
 func (d polledDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	rx, tx, err := d.Device.Queue(i)
 	return polledQueue{rx, d.onLook}, tx, err
@@ -47,11 +56,11 @@ func (d polledDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 // openPair returns the host under test, which has so many cores, and its peer. The former also has
 // the address 10.0.0.4.
 func openPair(t *testing.T, cores int) (own, peer *ringtail.Host) {
-	return openPairWith(t, ringtail.Config{Cores: cores}, func() {})
+	return openPairWith(t, ringtail.Config{Cores: cores}, polledDevice{onLook: func() {}})
 }
 
-// openPairWith is openPair with more settings for the host under test. See polledDevice for onLook.
-func openPairWith(t *testing.T, cfg ringtail.Config, onLook func()) (own, peer *ringtail.Host) {
+// openPairWith is openPair with more settings for the host under test. It sets dev.Device.
+func openPairWith(t *testing.T, cfg ringtail.Config, dev polledDevice) (own, peer *ringtail.Host) {
 	a, b, err := loopback.Pair(loopback.Config{Queues: cfg.Cores, NoGSO: true, Frames: 4096})
 	check(err)
 	open := func(cfg ringtail.Config, d hal.Device, addrs ...string) *ringtail.Host {
@@ -63,7 +72,8 @@ func openPairWith(t *testing.T, cfg ringtail.Config, onLook func()) (own, peer *
 		t.Cleanup(func() { host.Close() })
 		return host
 	}
-	own = open(cfg, polledDevice{a, onLook}, "10.0.0.3/24", "10.0.0.4/24")
+	dev.Device = a
+	own = open(cfg, dev, "10.0.0.3/24", "10.0.0.4/24")
 	return own, open(ringtail.Config{Cores: 1}, b, "10.0.0.1/24")
 }
 
