@@ -16,8 +16,7 @@ import (
 )
 
 // openStoppable is openPairWith, and also returns a function that stops the pollers of the host under
-// test. Until the test ends, no core is busy then, so a call never falls back to a slower path. A
-// call still runs a turn if one of the host's few timers is due.
+// test. Until the test ends, no core is busy then, so a call never falls back to a slower path.
 func openStoppable(t *testing.T, cfg ringtail.Config) (own, peer *ringtail.Host, stopPollers func()) {
 	var stops atomic.Bool
 	var stopped atomic.Int32
@@ -31,6 +30,21 @@ func openStoppable(t *testing.T, cfg ringtail.Config) (own, peer *ringtail.Host,
 		stops.Store(true)
 		testenv.WaitUntil(t, "all pollers stop", func() bool { return int(stopped.Load()) == cfg.Cores })
 	}
+}
+
+// expectNone fails the test unless count returns 0 in one of several attempts. A call also runs the
+// timers that happen to be due, which spoils that attempt, whereas a bug spoils them all.
+func expectNone(t *testing.T, what string, count func() int) {
+	t.Helper()
+	var counts []int
+	for range 20 {
+		n := count()
+		if n == 0 {
+			return
+		}
+		counts = append(counts, n)
+	}
+	t.Errorf("%s, in each attempt: %v", what, counts)
 }
 
 // enqueue makes n connections wait for Accept, and returns their addresses, the oldest first.
@@ -82,6 +96,10 @@ func enqueueFor(t *testing.T, peer *ringtail.Host, accepted <-chan string) {
 // An Accept that needs a core's turn has to wait for that core's P, which handlers may keep for
 // several time slices.
 func TestWaitingConnectionsNeedNoTurns(t *testing.T) {
+	expectNone(t, "the turns of 64 accepts", func() int { return turnsOfAccepts(t, 64) })
+}
+
+func turnsOfAccepts(t *testing.T, n int) int {
 	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: 4})
 	ln := must(own.Net().Listen("tcp", ownAddr))
 	turns := func() (sum uint64) {
@@ -90,15 +108,13 @@ func TestWaitingConnectionsNeedNoTurns(t *testing.T) {
 		}
 		return sum
 	}
-	addrs := enqueue(t, own, peer, 64)
+	enqueue(t, own, peer, n)
 	stopPollers()
 	before := turns()
-	for range addrs {
+	for range n {
 		acceptOne(t, ln)
 	}
-	if n := turns() - before; n > uint64(len(addrs)/2) { // a few may be for timers
-		t.Errorf("%d accepts have taken %d turns", len(addrs), n)
-	}
+	return int(turns() - before)
 }
 
 // On gVisor's TCP every accept needs a turn. Accept has to run that turn itself, because the pollers may

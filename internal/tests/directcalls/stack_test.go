@@ -28,6 +28,11 @@ func TestFirstReadDoesNotGrowTheStack(t *testing.T) {
 		}
 		return
 	}
+	expectNone(t, "the first reads that have grown the stack", func() int { return growingReads(t) })
+}
+
+// growingReads returns how many first reads of 20 connections grow their goroutine's stack.
+func growingReads(t *testing.T) (grown int) {
 	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: 1})
 	connect := connectTo(own, peer, ownAddr)
 	var conns [20]*api.Conn
@@ -38,7 +43,6 @@ func TestFirstReadDoesNotGrowTheStack(t *testing.T) {
 		conns[i] = c
 	}
 	stopPollers()
-	grown := 0
 	for _, c := range conns {
 		fits := make(chan bool)
 		go readOnNewStack(c, make([]byte, 64), fits)
@@ -46,9 +50,7 @@ func TestFirstReadDoesNotGrowTheStack(t *testing.T) {
 			grown++
 		}
 	}
-	if grown > len(conns)/2 { // a few may have run timers
-		t.Errorf("%d of %d first reads have grown the stack", grown, len(conns))
-	}
+	return grown
 }
 
 // readOnNewStack reports whether the stack has stayed in its place.
