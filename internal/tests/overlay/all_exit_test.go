@@ -11,7 +11,7 @@ import (
 // If a seed fails without an error of its test, the summary has the exit status and the output.
 func TestSummaryExplainsAnExit(t *testing.T) {
 	dir := build(t)
-	const search = "ringtail sim test -C testdata/existing -sim.all -vet=off -json ./goleak ./killed"
+	const search = searchExisting + " -vet=off -json ./goleak ./killed"
 	r := readReport(t, shell(t, dir, search+" -sim.runs=2 -sim.dir="+dir))
 	r.want(t, "TestStopsItsWorker", "pass", "")
 	r.want(t, "TestForgetsASender", "fail", "found unexpected goroutines")

@@ -48,7 +48,7 @@ func (m kindsModule) edit(t *testing.T, old, new string) {
 	}
 }
 
-const searchKinds = "ringtail sim test -sim.all -sim.date=2027-01-06"
+const searchKinds = "ringtail sim test -sim.all " + fixedDay
 
 // A summaryEntry is what one section of a summary says about a test.
 type summaryEntry struct{ heading, text string }

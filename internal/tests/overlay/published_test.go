@@ -77,7 +77,7 @@ func TestPublishedModulesPass(t *testing.T) {
 		for _, module := range group.modules {
 			m := download(t, module)
 			// One seed shows whether a test works in the simulator. A search would also find the flaky ones.
-			want, got := m.test(t, "go", "test"), m.test(t, m.ringtail, "sim test -sim.all -sim.runs=1")
+			want, got := m.test(t, "go", "test"), m.test(t, m.ringtail, "sim test -sim.all -sim.date=2027-03-31 -sim.runs=1")
 			for test, action := range want.actions {
 				if action != "pass" || strings.Contains(test, "/") {
 					continue
