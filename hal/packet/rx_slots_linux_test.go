@@ -65,11 +65,11 @@ func checkOrder(t *testing.T, c Config) {
 	mac := dev.Info().MAC
 	rx, _ := netiftest.Queues(t, dev)
 	sendNumbered(t, far, mac, 60, 0)
-	testenv.WaitUntil(t, "a frame is on loan", func() bool {
-		n, _ := rx.Rx(make([]hal.Frame, 1))
-		return n == 1
+	testenv.WaitUntil(t, "packet 0 is on loan", func() bool {
+		fs := make([]hal.Frame, 1)
+		n, _ := rx.Rx(fs)
+		return n == 1 && hal.MAC(fs[0].Data) == mac // the far kernel's multicasts may come first
 	})
-	rxAll(t, dev, func(byte, []byte) {})
 	sizes := []int{60, 1514, 1524, 1525, 9000, 9000, 9000, 61, 65000, 1514, 3000, 3124, 3125}
 	for round := range 30 {
 		first := 1 + round*len(sizes)
