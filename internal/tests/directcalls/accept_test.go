@@ -15,38 +15,6 @@ import (
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
-// openStoppable is openPairWith, and also returns a function that stops the pollers of the host under
-// test. Until the test ends, no core is busy then, so a call never falls back to a slower path.
-func openStoppable(t *testing.T, cfg ringtail.Config) (own, peer *ringtail.Host, stopPollers func()) {
-	var stops atomic.Bool
-	var stopped atomic.Int32
-	own, peer = openPairWith(t, cfg, polledDevice{isPointToPoint: true, onLook: func() {
-		if stops.Load() {
-			stopped.Add(1)
-			<-t.Context().Done()
-		}
-	}})
-	return own, peer, func() {
-		stops.Store(true)
-		testenv.WaitUntil(t, "all pollers stop", func() bool { return int(stopped.Load()) == cfg.Cores })
-	}
-}
-
-// expectNone fails the test unless count returns 0 in one of several attempts. A call also runs the
-// timers that happen to be due, which spoils that attempt, whereas a bug spoils them all.
-func expectNone(t *testing.T, what string, count func() int) {
-	t.Helper()
-	var counts []int
-	for range 20 {
-		n := count()
-		if n == 0 {
-			return
-		}
-		counts = append(counts, n)
-	}
-	t.Errorf("%s, in each attempt: %v", what, counts)
-}
-
 // enqueue makes n connections wait for Accept, and returns their addresses, the oldest first.
 func enqueue(t *testing.T, own, peer *ringtail.Host, n int) (addrs []string) {
 	had := len(own.Stats().Unowned)
@@ -69,14 +37,14 @@ func acceptOne(t *testing.T, ln net.Listener) string {
 // A server that limits its connections accepts slowly, so each place that a client loses costs much time.
 func TestSlowAcceptorNeglectsNoCore(t *testing.T) {
 	const cores = 4
-	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: cores})
+	own, peer, stopCores := openStoppable(t, ringtail.Config{Cores: cores})
 	ln := must(own.Net().Listen("tcp", ownAddr))
 	first := make(chan string)
 	go func() { first <- acceptOne(t, ln) }() // a core wakes this Accept, and is then preferred
 	testenv.WaitUntil(t, "Accept waits", func() bool { return own.Stats().Waiting > 0 })
 	enqueueFor(t, peer, first)
 	addrs := enqueue(t, own, peer, 100)
-	stopPollers()
+	stopCores()
 	time.Sleep(time.Millisecond) // the preference has a time limit
 	for place := range addrs {
 		// If the cores take turns, each older client delays a client by one round at most.
@@ -96,11 +64,8 @@ func enqueueFor(t *testing.T, peer *ringtail.Host, accepted <-chan string) {
 // An Accept that needs a core's turn has to wait for that core's P, which handlers may keep for
 // several time slices.
 func TestWaitingConnectionsNeedNoTurns(t *testing.T) {
-	expectNone(t, "the turns of 64 accepts", func() int { return turnsOfAccepts(t, 64) })
-}
-
-func turnsOfAccepts(t *testing.T, n int) int {
-	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: 4})
+	const n = 64
+	own, peer, stopCores := openStoppable(t, ringtail.Config{Cores: 4})
 	ln := must(own.Net().Listen("tcp", ownAddr))
 	turns := func() (sum uint64) {
 		for _, core := range own.Counters().Cores {
@@ -109,21 +74,23 @@ func turnsOfAccepts(t *testing.T, n int) int {
 		return sum
 	}
 	enqueue(t, own, peer, n)
-	stopPollers()
+	stopCores()
 	before := turns()
-	for range n {
+	for i := range n {
 		acceptOne(t, ln)
+		if turns() != before {
+			t.Fatalf("accept %d has run a turn", i) // the next one might wait for a stopped poller
+		}
 	}
-	return int(turns() - before)
 }
 
 // On gVisor's TCP every accept needs a turn. Accept has to run that turn itself, because the pollers may
 // wait for a P.
 func TestWaitingConnectionsNeedNoPoller(t *testing.T) {
-	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: 2, TCP: "gvisor"})
+	own, peer, stopCores := openStoppable(t, ringtail.Config{Cores: 2, TCP: "gvisor"})
 	ln := must(own.Net().Listen("tcp", ownAddr))
 	addrs := enqueue(t, own, peer, 64)
-	stopPollers()
+	stopCores()
 	giveUp := time.AfterFunc(testenv.Patience, func() { ln.Close() })
 	defer giveUp.Stop()
 	for i := range addrs {

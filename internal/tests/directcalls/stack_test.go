@@ -28,12 +28,7 @@ func TestFirstReadDoesNotGrowTheStack(t *testing.T) {
 		}
 		return
 	}
-	expectNone(t, "the first reads that have grown the stack", func() int { return growingReads(t) })
-}
-
-// growingReads returns how many first reads of 20 connections grow their goroutine's stack.
-func growingReads(t *testing.T) (grown int) {
-	own, peer, stopPollers := openStoppable(t, ringtail.Config{Cores: 1})
+	own, peer, stopCores := openStoppable(t, ringtail.Config{Cores: 1})
 	connect := connectTo(own, peer, ownAddr)
 	var conns [20]*api.Conn
 	for i := range conns {
@@ -42,15 +37,14 @@ func growingReads(t *testing.T) (grown int) {
 		testenv.WaitUntil(t, "the request arrives", func() bool { return tcpInfo(c).BytesReceived > 0 })
 		conns[i] = c
 	}
-	stopPollers()
-	for _, c := range conns {
+	stopCores()
+	for i, c := range conns {
 		fits := make(chan bool)
 		go readOnNewStack(c, make([]byte, 64), fits)
 		if !<-fits {
-			grown++
+			t.Errorf("the first read of connection %d has grown the stack", i)
 		}
 	}
-	return grown
 }
 
 // readOnNewStack reports whether the stack has stayed in its place.
