@@ -159,6 +159,7 @@ func TestSandboxCommandLine(t *testing.T) {
 	w.expect(`ringtail sandbox -p 8080:80 echo --allow -p`, 0, "--allow -p")
 	w.expect(`ringtail sandbox -- sh -c 'exit 2'`, 2, "")
 	w.expect(`ringtail sandbox --alow x -- true`, 125, "did you mean --allow?")
-	w.expect(`exec ringtail sandbox -- sh -c 'kill -INT $PPID; exec sleep 20'`, -1, "")
+	// A test that a script runs in the background would inherit an ignored SIGINT.
+	w.expect(`exec env --default-signal=INT ringtail sandbox -- sh -c 'kill -INT $PPID; exec sleep 20'`, -1, "")
 	w.expect(`trap '' INT; ringtail sandbox -- sh -c 'kill -INT $PPID $$; echo alive'`, 0, "alive")
 }
