@@ -25,7 +25,8 @@ import (
 // TestModel makes random calls of the queue API, on two hosts and a link that loses, delays,
 // duplicates and reorders frames, and compares the completions with a model: see [model].
 //
-// A failure prints the file, under testdata/rapid, and the seed that repeat it:
+// The seed is fixed unless you pass -ringtail.long. A failure prints the file, under
+// testdata/rapid, and the seed that repeat it:
 //
 //	go test ./api -run TestModel -rapid.failfile=…
 //	go test ./api -run TestModel -rapid.seed=…
@@ -50,6 +51,9 @@ func TestModel(t *testing.T) {
 func testModel(t *testing.T, checks, steps int, directCalls []string, with func(t *rapid.T, run func(*rapid.T, [2]*modelHost))) {
 	few := rapidDefault(t, "rapid.checks", checks) || testing.Short() // with -short rapid runs a fifth
 	rapidDefault(t, "rapid.steps", steps)
+	if !testenv.Long() {
+		rapidDefault(t, "rapid.seed", 1)
+	}
 	total := map[string]int{}
 	rapid.Check(t, func(t *rapid.T) {
 		// This timer is outside of the bubble, whose clock stands still while a goroutine spins.
@@ -207,7 +211,9 @@ func hostsOnBadWire(t *rapid.T) (hosts [2]*modelHost) {
 		ready[i] = host
 		hosts[i] = &modelHost{lib: api.New(host, api.Config{Strict: true}), addr: prefix.Addr(), duplicates: faults.Dup > 0, left: func() (all []any) {
 			s := host.Stats()
-			for _, c := range s.Conns {
+			// A closed connection counts until its peer has acknowledged everything. If the peer's
+			// host exited before that, Exit would rightly report the rest as undelivered.
+			for _, c := range slices.Concat(s.Conns, s.Unowned) {
 				all = append(all, c)
 			}
 			if s.Waiting+s.Posted > 0 {
