@@ -3,6 +3,7 @@ package intercept
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -72,7 +73,7 @@ func TestBySourceBatches(t *testing.T) {
 			for _, size := range []int{500, 500, 500, 9} {
 				batch = append(batch, api.Message{Buffers: [][]byte{pattern(size)}, Addr: r.far(1)})
 			}
-			go ends[0].WriteBatch(batch)
+			go ends[0].WriteBatch(slices.Clone(batch)) // it sets N
 			for _, want := range batch {
 				b := make([]byte, 600)
 				ends[1].SetReadDeadline(time.Now().Add(time.Second))
