@@ -88,9 +88,9 @@ func execute(t *thread, c *C.struct_call) (err error) {
 	case C.CONNECT:
 		id, err = t.connect(qd, addr)
 	case C.PUSH:
-		id, err = t.push(qd, unsafe.Slice((*byte)(c.items), c.count), netip.AddrPort{})
+		id, err = push(t, c, netip.AddrPort{})
 	case C.PUSH_TO:
-		id, err = t.push(qd, unsafe.Slice((*byte)(c.items), c.count), addr)
+		id, err = push(t, c, addr)
 	case C.POP:
 		id, err = t.pop(qd)
 	case C.WAIT_ANY:
@@ -105,6 +105,15 @@ func execute(t *thread, c *C.struct_call) (err error) {
 		setResult(c, &r)
 	}
 	return err
+}
+
+// push pushes the segments of a call. The address may be zero.
+func push(t *thread, c *C.struct_call, to netip.AddrPort) (token, error) {
+	segs := make([][]byte, 0, C.DEMI_SGARRAY_MAXSIZE)
+	for _, v := range unsafe.Slice((*syscall.Iovec)(c.items), c.count) {
+		segs = append(segs, unsafe.Slice(v.Base, v.Len))
+	}
+	return t.push(int(c.qd), segs, to)
 }
 
 // setResult passes a result to C, and frees its memory.

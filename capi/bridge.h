@@ -1,6 +1,7 @@
 /* The border between front/front.c and bridge.go. Go cannot name the fields of the packed structures of include/demi. */
 
 #include <demi/types.h>
+#include <sys/uio.h>
 
 enum verb {
 	INIT, END_THREAD, EXIT,
@@ -9,7 +10,7 @@ enum verb {
 	WAIT_ANY, WAIT_NEXT,
 };
 
-/* The memory of an array, from malloc. */
+/* The memory of a segment, from malloc. */
 struct memory {
 	size_t size;
 	size_t unused; /* keeps malloc's alignment */
@@ -25,7 +26,7 @@ struct call {
 	uint8_t ip[4];
 	uint16_t port;
 	demi_qtoken_t token;
-	const void *items; /* the bytes of a push, or the tokens of a wait */
+	const void *items; /* the iovecs of a push, or the tokens of a wait */
 	size_t count;      /* of items */
 	int64_t timeout;   /* nanoseconds; -1: none */
 

@@ -1,6 +1,6 @@
 // Capi builds libdemikernel.so, which implements the C interface of Microsoft's Demikernel on
-// Ringtail's queue API. Programs written for Demikernel 1.5.13 (October 2024) run on it unchanged,
-// on a device selected by environment variables:
+// Ringtail's queue API. Programs written for Demikernel run on it unchanged, on a device selected
+// by environment variables:
 //
 //	make -C capi install
 //	cc capi/examples/echo.c $(pkg-config --cflags --libs demikernel)

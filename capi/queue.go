@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"net/netip"
 	"sync"
@@ -227,20 +228,23 @@ func (t *thread) connect(qd int, addr netip.AddrPort) (token, error) {
 	return t.started(qd, id, err)
 }
 
-// push pushes a copy of p, because programs may free an array before its push is complete. The address may be zero.
-func (t *thread) push(qd int, p []byte, to netip.AddrPort) (token, error) {
+// push pushes a copy of the segments, because programs may free an array before its push is
+// complete. The address may be zero.
+func (t *thread) push(qd int, segs [][]byte, to netip.AddrPort) (token, error) {
 	q, err := t.admit(qd, &ofPush)
 	if err != nil {
 		return 0, err
 	}
-	sga := t.lib.Alloc(len(p))
-	for _, seg := range sga.Segs {
-		p = p[copy(seg, p):]
-	}
 	var id api.Token
-	if to.IsValid() {
+	var sga api.SGA
+	switch {
+	case q.isDatagram() && len(segs) > 1:
+		id, err = t.lib.PushBatch(q.qd, messages(segs, to))
+	case to.IsValid():
+		sga = t.join(segs)
 		id, err = t.lib.PushTo(q.qd, sga, to)
-	} else {
+	default:
+		sga = t.join(segs)
 		id, err = t.lib.Push(q.qd, sga)
 	}
 	if err != nil {
@@ -250,6 +254,35 @@ func (t *thread) push(qd int, p []byte, to netip.AddrPort) (token, error) {
 		q.pushes++
 	}
 	return t.started(qd, id, err)
+}
+
+// messages copies each segment into its own datagram, which is how Demikernel sends them.
+func messages(segs [][]byte, to netip.AddrPort) []api.Message {
+	ms := make([]api.Message, len(segs))
+	for i, seg := range segs {
+		ms[i] = api.Message{Buffers: [][]byte{bytes.Clone(seg)}, Addr: to}
+	}
+	return ms
+}
+
+// join copies the segments into one SGA, which the caller must free.
+func (t *thread) join(segs [][]byte) api.SGA {
+	size := 0
+	for _, seg := range segs {
+		size += len(seg)
+	}
+	sga := t.lib.Alloc(size)
+	var from []byte
+	for _, to := range sga.Segs {
+		for len(to) > 0 {
+			if len(from) == 0 {
+				from, segs = segs[0], segs[1:]
+			}
+			n := copy(to, from)
+			to, from = to[n:], from[n:]
+		}
+	}
+	return sga
 }
 
 // maxStreamPop is Demikernel's limit for a pop, in bytes. Its programs size their buffers by it. A datagram has no such

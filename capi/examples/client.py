@@ -12,9 +12,14 @@ import sys
 from ctypes import CDLL, Structure, byref, c_char, c_int32, c_int64, c_size_t, c_uint32, c_uint64, c_void_p, memmove, string_at
 
 
+class Segment(Structure):  # demi_sgaseg_t
+    _pack_, _layout_ = 1, "ms"
+    _fields_ = [("metadata", c_void_p), ("bytes", c_void_p), ("len", c_uint32)]
+
+
 class Array(Structure):  # demi_sgarray_t
     _pack_, _layout_ = 1, "ms"
-    _fields_ = [("buf", c_void_p), ("numsegs", c_uint32), ("bytes", c_void_p), ("len", c_uint32), ("addr", c_char * 16)]
+    _fields_ = [("numsegs", c_uint32), ("segments", Segment * 20), ("addr", c_char * 16)]
 
 
 class Result(Structure):  # demi_qresult_t
@@ -49,14 +54,14 @@ def main(host, port, line):
 
     message = line.encode() + b"\n"
     sga = demi.demi_sgaalloc(c_size_t(len(message)))
-    memmove(sga.bytes, message, len(message))
+    memmove(sga.segments[0].bytes, message, len(message))
     run(demi.demi_push, qd, byref(sga))
     check(demi.demi_sgafree(byref(sga)))
 
     answer = b""
     while len(answer) < len(message):
         sga = run(demi.demi_pop, qd).sga
-        piece = string_at(sga.bytes, sga.len)
+        piece = b"".join(string_at(s.bytes, s.len) for s in sga.segments[: sga.numsegs])
         check(demi.demi_sgafree(byref(sga)))
         if not piece:
             sys.exit("the server has closed the connection")

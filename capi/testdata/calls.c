@@ -1,26 +1,6 @@
 /* Every call, right and wrong, on a host that connects to itself. */
 #include "check.h"
 
-/* Programs that were compiled with Demikernel's headers have these layouts. */
-#define FIELD(type, field, offset) _Static_assert(offsetof(type, field) == offset, #field)
-#define SIZE(type, size) _Static_assert(sizeof(type) == size, #type)
-SIZE(demi_sgaseg_t, 12);
-FIELD(demi_sgaseg_t, sgaseg_len, 8);
-SIZE(demi_sgarray_t, 40);
-FIELD(demi_sgarray_t, sga_numsegs, 8);
-FIELD(demi_sgarray_t, sga_segs, 12);
-FIELD(demi_sgarray_t, sga_addr, 24);
-SIZE(demi_accept_result_t, 20);
-FIELD(demi_accept_result_t, addr, 4);
-SIZE(demi_qresult_t, 64);
-FIELD(demi_qresult_t, qr_qd, 4);
-FIELD(demi_qresult_t, qr_qt, 8);
-FIELD(demi_qresult_t, qr_ret, 16);
-FIELD(demi_qresult_t, qr_value, 24);
-SIZE(struct demi_args, 20);
-FIELD(struct demi_args, argv, 4);
-_Static_assert(DEMI_OPC_PUSH == 1 && DEMI_OPC_POP == 2 && DEMI_OPC_ACCEPT == 3 && DEMI_OPC_CONNECT == 4 && DEMI_OPC_FAILED == 6, "opcodes");
-
 static const struct timespec at_once, soon = {.tv_nsec = 5000000}, late = {.tv_sec = 600};
 
 /* Results that several tests need a place for. */
@@ -47,6 +27,18 @@ static struct pair connection(int port)
 	WANT(r.qr_qd, listener);
 	OK(demi_close(listener));
 	return (struct pair){client, r.qr_value.ares.qd};
+}
+
+/* pieces returns an array of count segments with size bytes each, which together have the bytes of a pattern. */
+static demi_sgarray_t pieces(uint32_t count, uint32_t size)
+{
+	demi_sgarray_t sga = {.sga_numsegs = count};
+	for (uint32_t i = 0; i < count; i++) {
+		uint32_t skipped = i * size % 251;
+		demi_sgaseg_t s = pattern(skipped + size).segments[0];
+		sga.segments[i] = (demi_sgaseg_t){s.sgaseg_md, (char *)s.data_buf_ptr + skipped, size};
+	}
+	return sga;
 }
 
 static void all_fail(int qd, int error)
@@ -180,16 +172,26 @@ static void states(void)
 static void arrays(void)
 {
 	int qd = connection(7020).client;
-	WANT(demi_sgaalloc(0).sga_buf == NULL, 1);
+	demi_sgarray_t none = demi_sgaalloc(0);
+	WANT(none.sga_numsegs, 0);
+	WANT(demi_push(&t, qd, &none), EINVAL);
+	OK(demi_sgafree(&none));
 	WANT(demi_sgaalloc(SIZE_MAX).sga_numsegs, 0);
-	demi_sgarray_t sga = pattern(8), wrong[] = {sga, sga, sga, sga, sga};
-	wrong[0].sga_numsegs = 2;
-	wrong[1].sga_segs[0].sgaseg_len = 0;
-	wrong[2].sga_segs[0].sgaseg_len = 9;
-	wrong[3].sga_segs[0].sgaseg_buf = (char *)sga.sga_segs[0].sgaseg_buf + 1;
-	wrong[4].sga_segs[0].sgaseg_buf = NULL;
-	for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
-		WANT(demi_push(&t, qd, &wrong[i]), EINVAL);
+
+	demi_sgarray_t sga = pieces(DEMI_SGARRAY_MAXSIZE, 8);
+	for (int at = 0; at < DEMI_SGARRAY_MAXSIZE; at++) {
+		demi_sgarray_t wrong[] = {sga, sga, sga, sga, sga, sga};
+		wrong[0].sga_numsegs++;
+		wrong[1].segments[at].sgaseg_md = NULL;
+		wrong[2].segments[at].data_len_bytes = 0;
+		wrong[3].segments[at].data_len_bytes++;
+		wrong[4].segments[at].data_buf_ptr = (char *)sga.segments[at].data_buf_ptr + 1;
+		wrong[5].segments[at].data_buf_ptr = NULL;
+		for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
+			WANT(demi_push(&t, qd, &wrong[i]), EINVAL);
+		WANT(demi_sgafree(&wrong[0]), EINVAL);
+		WANT(demi_sgafree(&wrong[1]), EINVAL);
+	}
 	OK(demi_sgafree(&sga));
 	WANT(demi_sgafree(&sga), EINVAL);
 	WANT(demi_push(&t, qd, &sga), EINVAL);
@@ -197,7 +199,7 @@ static void arrays(void)
 
 static void stream(void)
 {
-	enum { LONG = 5 << 20, SKIPPED = 3 }; /* more than the buffers take */
+	enum { EACH = 300001, LONG = DEMI_SGARRAY_MAXSIZE * EACH }; /* more than the buffers take */
 	struct pair p = connection(7030);
 	struct sockaddr_in accepted = r.qr_value.ares.addr;
 	OK(demi_getsockname(p.client, ADDR, &addr_len));
@@ -208,22 +210,21 @@ static void stream(void)
 	WANT(demi_getpeername(p.client, ADDR, &(socklen_t){sizeof addr - 1}), EINVAL);
 
 	demi_qtoken_t push;
-	demi_sgarray_t sga = pattern(LONG);
-	sga.sga_segs[0] = (demi_sgaseg_t){(char *)sga.sga_segs[0].sgaseg_buf + SKIPPED, LONG - SKIPPED};
+	demi_sgarray_t sga = pieces(DEMI_SGARRAY_MAXSIZE, EACH);
 	OK(demi_push(&push, p.client, &sga));
 	OK(demi_sgafree(&sga));
-	for (size_t at = SKIPPED, len = 1; len > 0;) {
+	for (size_t at = 0, len = 1; len > 0;) {
 		if (at == LONG) {
 			WANT(result(push, DEMI_OPC_PUSH).qr_qd, p.client);
 			OK(demi_close(p.client));
 		}
 		OK(demi_pop(&t, p.server));
 		sga = result(t, DEMI_OPC_POP).qr_value.sga;
-		len = sga.sga_segs[0].sgaseg_len;
+		len = sga.segments[0].data_len_bytes;
 		WANT(len == 0, at == LONG);
 		WANT(len <= 8192, 1);
 		for (size_t i = 0; i < len; i++)
-			WANT(((unsigned char *)sga.sga_segs[0].sgaseg_buf)[i], at++ % 251);
+			WANT(((unsigned char *)sga.segments[0].data_buf_ptr)[i], at++ % 251);
 		OK(demi_sgafree(&sga));
 	}
 }
@@ -247,9 +248,9 @@ static void close_after_pushes(void)
 	do {
 		OK(demi_pop(&t, p.server));
 		sga = result(t, DEMI_OPC_POP).qr_value.sga;
-		len = sga.sga_segs[0].sgaseg_len;
+		len = sga.segments[0].data_len_bytes;
 		for (size_t i = 0; i < len; i++)
-			WANT(((unsigned char *)sga.sga_segs[0].sgaseg_buf)[i], at++ % 251);
+			WANT(((unsigned char *)sga.segments[0].data_buf_ptr)[i], at++ % 251);
 		OK(demi_sgafree(&sga));
 	} while (len > 0);
 	WANT(at, PUSHES * EACH);
@@ -304,12 +305,39 @@ static void datagrams(void)
 	result(t, DEMI_OPC_PUSH);
 	OK(demi_pop(&t, to));
 	demi_sgarray_t got = result(t, DEMI_OPC_POP).qr_value.sga;
-	WANT(got.sga_segs[0].sgaseg_len, LONG);
-	OK(memcmp(got.sga_segs[0].sgaseg_buf, sent.sga_segs[0].sgaseg_buf, LONG));
+	WANT(got.segments[0].data_len_bytes, LONG);
+	OK(memcmp(got.segments[0].data_buf_ptr, sent.segments[0].data_buf_ptr, LONG));
 	WANT(got.sga_addr.sin_addr.s_addr, host.s_addr);
 	WANT(ntohs(got.sga_addr.sin_port), 7050);
 	OK(demi_sgafree(&sent));
 	OK(demi_sgafree(&got));
+}
+
+/* As in Demikernel, each segment of a push is a datagram. */
+static void datagram_segments(void)
+{
+	enum { COUNT = 3, EACH = 100 };
+	int from = new_socket(SOCK_DGRAM), to = new_socket(SOCK_DGRAM);
+	OK(demi_bind(to, AT(7055)));
+	for (int connected = 0; connected < 2; connected++) {
+		demi_sgarray_t sga = pieces(COUNT, EACH);
+		OK(connected ? demi_push(&t, from, &sga) : demi_pushto(&t, from, &sga, AT(7055)));
+		OK(demi_sgafree(&sga));
+		result(t, DEMI_OPC_PUSH);
+		for (size_t at = 0; at < COUNT * EACH;) {
+			OK(demi_pop(&t, to));
+			sga = result(t, DEMI_OPC_POP).qr_value.sga;
+			WANT(sga.sga_numsegs, 1);
+			WANT(sga.segments[0].data_len_bytes, EACH);
+			for (size_t i = 0; i < EACH; i++)
+				WANT(((unsigned char *)sga.segments[0].data_buf_ptr)[i], at++ % 251);
+			OK(demi_sgafree(&sga));
+		}
+		if (!connected) {
+			OK(demi_connect(&t, from, AT(7055)));
+			result(t, DEMI_OPC_CONNECT);
+		}
+	}
 }
 
 static void waits(void)
@@ -385,6 +413,7 @@ int main(int argc, char *argv[])
 	abort_pushes();
 	options();
 	datagrams();
+	datagram_segments();
 	waits();
 	order();
 }

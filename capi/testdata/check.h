@@ -59,8 +59,8 @@ static inline demi_qresult_t result(demi_qtoken_t token, demi_opcode_t opcode)
 static inline demi_sgarray_t pattern(size_t size)
 {
 	demi_sgarray_t sga = demi_sgaalloc(size);
-	WANT(sga.sga_segs[0].sgaseg_len, size);
+	WANT(sga.segments[0].data_len_bytes, size);
 	for (size_t i = 0; i < size; i++)
-		((unsigned char *)sga.sga_segs[0].sgaseg_buf)[i] = i % 251;
+		((unsigned char *)sga.segments[0].data_buf_ptr)[i] = i % 251;
 	return sga;
 }

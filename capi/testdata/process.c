@@ -104,7 +104,7 @@ int main(int argc, char *argv[])
 		OK(demi_accept(&t, listener));
 		OK(demi_pop(&t, result(t, DEMI_OPC_ACCEPT).qr_value.ares.qd));
 		demi_sgarray_t end = result(t, DEMI_OPC_POP).qr_value.sga;
-		WANT(end.sga_segs[0].sgaseg_len, 0);
+		WANT(end.segments[0].data_len_bytes, 0);
 		OK(demi_sgafree(&end));
 	}
 	for (int i = 0; i < 4; i++)

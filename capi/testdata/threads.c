@@ -21,7 +21,8 @@ static void *serve(void *name)
 	WANT(bind_new(SOCK_STREAM), EADDRINUSE); /* as in Demikernel, a thread does not share with itself */
 	WANT(bind_new(SOCK_DGRAM), EADDRINUSE);
 	demi_sgarray_t answer = demi_sgaalloc(1);
-	memcpy(answer.sga_segs[0].sgaseg_buf, name, 1);
+	void *volatile in_use = answer.segments[0].data_buf_ptr; /* LeakSanitizer overlooks unaligned pointers */
+	memcpy(in_use, name, 1);
 	demi_qtoken_t tokens[2], push;
 	OK(demi_accept(&tokens[0], listener));
 	OK(demi_pop(&tokens[1], udp));

@@ -23,8 +23,8 @@ int demi_listen(int qd, int backlog);
 int demi_close(int qd);
 
 /* These start an operation, whose result a call of demi/wait.h returns. A push is complete when the host has accepted the
- * bytes. It does not take the array: the program frees that, at any time. A pop returns at most 8,192 bytes of a stream,
- * or one whole datagram. */
+ * bytes. It does not take the array: the program frees that, at any time. On a datagram socket, each segment is sent as
+ * its own datagram. A pop returns one segment, with at most 8,192 bytes of a stream or one whole datagram. */
 int demi_accept(demi_qtoken_t *token, int qd);
 int demi_connect(demi_qtoken_t *token, int qd, const struct sockaddr *addr, socklen_t len);
 int demi_push(demi_qtoken_t *token, int qd, const demi_sgarray_t *sga);
