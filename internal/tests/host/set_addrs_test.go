@@ -8,11 +8,14 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/hal/tun"
 	"github.com/ringtail-net/ringtail/stack"
 )
 
@@ -155,6 +158,7 @@ func TestSetAddrsRefuses(t *testing.T) {
 			"invalid":                  {{}},
 			"twice":                    prefixes("10.0.0.2/24", "10.0.0.2/16"),
 			"not an address of a host": prefixes("224.0.0.1/24"),
+			"255.255.255.255":          prefixes("10.0.0.2/24", "255.255.255.255/32"),
 			"1280":                     prefixes("fd00::1/64"),
 		} {
 			if err := h.SetAddrs(addrs...); err == nil || !strings.Contains(err.Error(), want) {
@@ -172,5 +176,65 @@ func TestSetAddrsRefuses(t *testing.T) {
 	})
 	if err := openKernel(t, ringtail.Config{}).SetAddrs(); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("on kernel: %v", err)
+	}
+}
+
+// openPipedHosts returns two hosts at the ends of a point-to-point link. It doesn't wait for Ready.
+func openPipedHosts(t *testing.T, cfg ringtail.Config, own string) (h, peer *ringtail.Host) {
+	dev, end, err := tun.Pipe(1500)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.Device, cfg.Addrs = dev, prefixes(own)
+	h = orPanic(ringtail.Open(cfg))
+	peer = orPanic(ringtail.Open(ringtail.Config{Device: orPanic(tun.New(end)), Addrs: prefixes("10.0.0.1/24", "fd00::1/64")}))
+	t.Cleanup(func() { h.Close(); peer.Close() })
+	return h, peer
+}
+
+// A point-to-point link has no station that could answer a check for duplicates.
+func TestAddressOfTunnelWorksAtOnce(t *testing.T) {
+	for _, cfg := range []ringtail.Config{{}, {TCP: stack.TCPGVisor}, {Cores: 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			h, peer := openPipedHosts(t, cfg, "fd00::2/64")
+			listen(t, peer)
+			for i := range 16 { // enough to reach every core
+				own := fmt.Sprintf("fd00::%x", 2+i)
+				if i > 0 {
+					if err := h.SetAddrs(prefixes(own + "/64")...); err != nil {
+						t.Fatal(err)
+					}
+				}
+				c, err := h.Net().Dial("tcp", "[fd00::1]:80")
+				if err != nil || c.LocalAddr().(*net.TCPAddr).IP.String() != own || time.Since(began) >= time.Second { // a check or a lost SYN takes that long
+					t.Fatalf("%s, %d cores: a dial from %s ends after %v of virtual time: %v", cfg.TCP, cfg.Cores, own, time.Since(began), err)
+				}
+			}
+		})
+	}
+}
+
+// A dial that takes an address just before SetAddrs removes it must not be left to time out.
+func TestSetAddrsAbortsConcurrentDials(t *testing.T) {
+	for _, cfg := range []ringtail.Config{{Cores: 2}, {Cores: 2, TCP: stack.TCPGVisor}} {
+		synctest.Test(t, func(t *testing.T) {
+			h, _ := openPipedHosts(t, cfg, "10.0.0.2/24")
+			for i := range 300 {
+				var dials sync.WaitGroup
+				for range 8 {
+					dials.Go(func() {
+						// The peer refuses the dial, unless the host aborts it first.
+						if _, err := h.Net().Dial("tcp", "10.0.0.1:80"); errors.Is(err, syscall.ETIMEDOUT) {
+							t.Errorf("%s: change %d: %v", cfg.TCP, i, err)
+						}
+					})
+				}
+				if err := h.SetAddrs(prefixes(fmt.Sprintf("10.0.0.%d/24", 3+i%200))...); err != nil {
+					t.Error(err)
+				}
+				dials.Wait()
+			}
+		})
 	}
 }

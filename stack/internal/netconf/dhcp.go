@@ -197,7 +197,7 @@ func (c *dhcpClient) use(l dhcp.Lease) {
 	}
 	if a := l.Addr.Addr(); c.former != a {
 		if c.former.IsValid() && c.added {
-			c.i.m.events.AddressLost(c.former)
+			c.i.m.loseAddress(c.former)
 		}
 		c.former = a
 	}

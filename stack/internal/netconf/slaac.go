@@ -60,7 +60,7 @@ func (i *iface) updateAutoAddrs(moved bool) {
 		i.dropAutoAddr(a.Addr())
 		delete(i.ra.duplicates, a.Masked())
 		if moved {
-			i.m.events.AddressLost(a.Addr())
+			i.m.loseAddress(a.Addr())
 		}
 	}
 	for _, e := range i.ra.valid {

@@ -74,7 +74,7 @@ func (m *Manager) SetAddrs(nic tcpip.NICID, addrs []netip.Prefix) error {
 		i.removeAddress(p.Addr())
 		if !i.isStatic(p.Addr()) { // otherwise only the length of its prefix has changed
 			i.unclaim(p.Addr())
-			m.events.AddressLost(p.Addr())
+			m.loseAddress(p.Addr())
 		}
 	}
 	for _, p := range added {
