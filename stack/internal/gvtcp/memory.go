@@ -1,6 +1,7 @@
 package gvtcp
 
 import (
+	"github.com/ringtail-net/ringtail/stack/internal/gvtcp/workaround"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -17,9 +18,11 @@ type bufferSizes struct {
 
 const (
 	// smallBuffer limits a connection whose peer is above its memory limit. It is the size of the
-	// send buffer, and the free space of the receive buffer, unless they were already smaller. The
-	// window is half of that free space, and must hold a jumbo frame.
+	// send buffer, and the free space of the receive buffer, unless they were already smaller.
 	smallBuffer = 32 << 10
+	// leastSegments is how many segments that free space holds in any case. The window is half of it,
+	// rounded down, and must hold two. With less than one, Linux waits for its persist timer.
+	leastSegments = 5
 	// admitEvery is the number of reviews after which a connection with a full buffer may receive
 	// one more segment. A sender gives up if nothing is acknowledged for a long time (RFC 9293,
 	// section 3.8.3).
@@ -134,7 +137,7 @@ func (s *Set) shrink(c *entry, l tcpconn.Pressure) {
 	// The receive buffer keeps room beyond its content. Otherwise gVisor would drop a
 	// retransmitted segment for which the content may be waiting.
 	used := int64(s.receivedBy(c.ep))
-	size := used + smallBuffer
+	size := used + int64(max(smallBuffer, leastSegments*workaround.ConnectionOf(c.ep).MSS))
 	if l == tcpconn.Scarce {
 		// The advertised window is half of the free space, and the peer may still fill it.
 		size = max(size, used+(receive-used)*5/8)

@@ -96,3 +96,29 @@ func TestAccountIsReusedOnceNoShareRefersToIt(t *testing.T) {
 		t.Error("an open share has another peer's account")
 	}
 }
+
+// A SYN may arrive on a core that has no other connection of its peer.
+func TestLevelOfPeerCountsOtherCores(t *testing.T) {
+	const mb = 1 << 20
+	ledger := NewLedger(400*mb, 100*mb, 2)
+	busy, idle := ledger.NewAccounts(), ledger.NewAccounts()
+	heavy, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
+	share := busy.Open(heavy)
+	for _, step := range []struct {
+		held         int // in MiB
+		heavy, other tcpconn.Pressure
+	}{
+		{10, 0, 0},
+		{60, tcpconn.Scarce, 0},
+		{110, tcpconn.Exhausted, 0},
+		{410, tcpconn.Critical, tcpconn.Critical},
+		{0, 0, 0},
+	} {
+		busy.Set(&share, step.held*mb)
+		for core, as := range []*Accounts{busy, idle} {
+			if a, b := as.LevelOfPeer(heavy), as.LevelOfPeer(other); a != step.heavy || b != step.other {
+				t.Errorf("%+v: core %d reports the levels %d and %d", step, core, a, b)
+			}
+		}
+	}
+}
