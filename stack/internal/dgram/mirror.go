@@ -12,6 +12,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
+	"gvisor.dev/gvisor/pkg/waiter"
 )
 
 // A mirror is the state of a socket that stands for a peer's socket. With BySource, the address of a read
@@ -77,6 +78,12 @@ func (m *mirror) ReceivePacket(to netip.AddrPort, head []byte, data stack.Packet
 	s.owner.Wake()
 }
 
+// ReceiveError implements intercept.Receiver.
+func (m *mirror) ReceiveError(err syscall.Errno) {
+	m.s.ep.SocketOptions().SetLastError(gv.Error(err))
+	listener{m.s}.NotifyEvent(waiter.EventErr)
+}
+
 // prepareSend checks the address of a write, and sets m.route. It returns the source port.
 func (m *mirror) prepareSend(address netip.AddrPort) (port uint16, err error) {
 	ip, port := address.Addr().Unmap().WithZone(""), address.Port()
@@ -114,7 +121,7 @@ func (m *mirror) sendFast(bufs [][]byte, n int, address netip.AddrPort) (sent bo
 	t := m.s.set
 	m.s.forgetLastSend()
 	port, err := m.prepareSend(address)
-	if err != nil || t.ip.PathMTU(t.st, m.Peer.Addr()) != 0 {
+	if err != nil || m.s.hasError() || t.ip.PathMTU(t.st, m.Peer.Addr()) != 0 {
 		return false
 	}
 	return t.routes.Send(&m.route, port, m.Peer.Port(), m.s.tos, bufs, n)
@@ -124,6 +131,9 @@ func (m *mirror) sendFast(bufs [][]byte, n int, address netip.AddrPort) (sent bo
 func (m *mirror) send(payload opbuf.Source, address netip.AddrPort) error {
 	s, n := m.s, payload.Len()
 	port, err := m.prepareSend(address)
+	if err == nil {
+		err = gv.Errno(s.ep.LastError())
+	}
 	if err != nil {
 		return err
 	}

@@ -28,11 +28,8 @@ func TestSessionBeginsWithTheHeldDatagrams(t *testing.T) {
 	client, o := r.open(r.listen(api.UDP4, api.InterceptConfig{}), strings.Split(letters, "")...)
 	r.send(client, "!")
 	// A socket of Linux holds 256 such datagrams.
-	if got, held := received(o.ep), len(letters)-r.drops[DropFull]; got != letters[:held]+"!" || held < 256 || held == len(letters) {
+	if got, held := o.datagrams.String(), len(letters)-r.drops[DropFull]; got != letters[:held]+"!" || held < 256 || held == len(letters) {
 		t.Errorf("the session has received %q, with the drops %v", got, r.drops)
-	}
-	if r.send(o.ep, "reply"); received(client) != "reply" {
-		t.Error("the peer has no reply from the address to which it is connected")
 	}
 	o.session.Refuse()
 	r.run()
@@ -48,8 +45,9 @@ func TestIdleSessionExpires(t *testing.T) {
 	client, o := r.open(l, "a")
 	_, closed := r.open(l, "a")
 	closed.session.Close()
-	for _, sender := range []tcpip.Endpoint{client, o.ep, client, o.ep} {
-		r.send(sender, "a")
+	receive := func() { r.send(client, "a") }
+	for _, use := range []func(){receive, o.session.CountSent, receive, o.session.CountSent} {
+		use()
 		if r.pass(idle); o.err != nil {
 			t.Fatalf("a session in use has ended with %v", o.err)
 		}
