@@ -2,12 +2,10 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -26,7 +24,7 @@ import (
 // wrap these two methods. A datagram that can't be written is dropped, and counted in n, which may be nil.
 //
 // JoinPackets closes both sockets and returns when a read fails or ctx is done. Close must therefore end
-// a waiting ReadFrom. The result is nil if the client has gone: its socket has expired, or is closed.
+// a waiting ReadFrom. The result is nil if the client's socket has expired.
 //
 // While it waits, JoinPackets holds no buffer for an [*api.PacketConn], nor on Unix for a [*net.UDPConn].
 // Any other socket costs 64 KiB, because a smaller buffer could truncate a datagram. If your target is of
@@ -47,11 +45,7 @@ func JoinPackets(ctx context.Context, client, target net.PacketConn, n *Counters
 	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
 	var down sync.WaitGroup
 	down.Go(func() { end(copyPackets(client, target, &n.ToClient, &n.Dropped)) })
-	cause := copyPackets(target, client, &n.ToTarget, &n.Dropped)
-	if errors.Is(cause, syscall.ECONNREFUSED) {
-		cause = nil
-	}
-	end(unlessExpired(cause))
+	end(unlessExpired(copyPackets(target, client, &n.ToTarget, &n.Dropped)))
 	down.Wait()
 	return err
 }

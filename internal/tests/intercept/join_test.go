@@ -69,14 +69,9 @@ func TestJoinPacketsIsFullCone(t *testing.T) {
 				expect(r.T, second, pattern(size), public)
 			}
 			must(c.WriteToUDPAddrPort(nil, r.far(300))) // the exit has no route
-			if isOpaque {                               // the client goes in one of two ways
-				c.Close()
-				synctest.Wait()
-				must(second.WriteToUDPAddrPort(nil, public))
-			}
 			start := time.Now()
 			expectError(r.T, "the result", <-result, nil)
-			if hasExpired := time.Since(start) >= time.Minute; hasExpired == isOpaque {
+			if time.Since(start) < time.Minute {
 				r.Errorf("JoinPackets has returned after %v", time.Since(start))
 			}
 			if up, down, dropped := n.ToTarget.Load(), n.ToClient.Load(), n.Dropped.Load(); up != 60109 || down != 60100 || dropped != 1 {
@@ -151,7 +146,7 @@ func TestInRingtailtest(t *testing.T) {
 		go serveUDP(must(server.ListenPacket("udp", ":7")))
 		for _, name := range []string{f.udp, f.icmp} {
 			r := rig{T: t, family: f, machine: client, proxy: proxy}
-			in, c := r.intercept(name, bySource), r.socket(name)
+			in, c := r.intercept(name, api.InterceptConfig{BySource: true, Idle: time.Hour}), r.socket(name) // a read may take minutes
 			go func() {
 				target := redirect{rig{family: f, machine: proxy}.socket(name), udpAddr(netip.MustParseAddrPort("10.0.0.2:7")), make(chan net.Addr, 99)}
 				gateway.JoinPackets(t.Context(), accept(in), target, nil)

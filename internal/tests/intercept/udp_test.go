@@ -143,34 +143,32 @@ func TestBySourceExpires(t *testing.T) {
 	})
 }
 
-func TestPortUnreachableEndsSocket(t *testing.T) {
+// "Port unreachable" ends no socket, but a stream that the client refuses does not keep one.
+func TestPortUnreachable(t *testing.T) {
 	eachRig(t, func(r rig) {
 		in := r.intercept("udp", bySource)
-		connected := must(r.machine.Dial("udp", r.far(0).String())).(*api.PacketConn)
-		must(connected.Write([]byte("?")))
+		c := must(r.machine.Dial("udp", r.far(0).String())).(*api.PacketConn)
+		must(c.Write([]byte("?")))
 		mirror := accept(in)
 		expect(r.T, mirror, []byte("?"), r.far(0))
-		must(mirror.WriteToUDPAddrPort(nil, r.far(1))) // the socket refuses a stranger, but is still open
-		synctest.Wait()
-		must(mirror.WriteToUDPAddrPort([]byte("!"), r.far(0)))
-		expect(r.T, connected, []byte("!"), r.far(0))
-		connected.Close()
-		synctest.Wait()
-		must(mirror.WriteToUDPAddrPort(nil, r.far(0)))
-		_, _, err := read(mirror)
-		expectError(r.T, "after a connected socket has closed", err, syscall.ECONNREFUSED)
-
-		c := r.socket(r.udp)
-		must(c.WriteToUDPAddrPort(nil, r.far(0)))
-		mirror = accept(in)
-		expect(r.T, mirror, nil, r.far(0))
-		must(c.WriteToUDPAddrPort(nil, r.far(1)))
-		expect(r.T, mirror, nil, r.far(1))
+		for range 10 {
+			must(mirror.WriteToUDPAddrPort(nil, r.far(1))) // the socket refuses a stranger, but is still open
+			time.Sleep(119 * time.Second)
+			must(mirror.WriteToUDPAddrPort([]byte("!"), r.far(0)))
+			expect(r.T, c, []byte("!"), r.far(0))
+			must(c.Write([]byte("?")))
+			expect(r.T, mirror, []byte("?"), r.far(0))
+		}
 		c.Close()
-		synctest.Wait()
-		must(mirror.WriteToUDPAddrPort(nil, r.far(2)))
-		_, _, err = read(mirror)
-		expectError(r.T, "after an unconnected socket has closed", err, syscall.ECONNREFUSED)
+		var err error
+		start := time.Now()
+		for ; err == nil && time.Since(start) < time.Hour; time.Sleep(time.Second) {
+			_, err = mirror.WriteToUDPAddrPort(nil, r.far(0))
+		}
+		expectError(r.T, "a stream to a closed socket", err, syscall.ETIMEDOUT)
+		if d := time.Since(start); d < 2*time.Minute || d > 5*time.Minute {
+			r.Errorf("the socket has expired after %v", d)
+		}
 	})
 }
 
