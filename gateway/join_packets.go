@@ -28,7 +28,7 @@ import (
 //
 // While it waits, JoinPackets holds no buffer for an [*api.PacketConn], nor on Unix for a [*net.UDPConn].
 // Any other socket costs 64 KiB, because a smaller buffer could truncate a datagram. If your target is of
-// that kind, answer DNS queries yourself and close their sockets at once, since resolvers use a new
+// that kind, answer DNS queries yourself (see [api.InterceptConfig].LocalPorts), since resolvers use a new
 // socket for each query.
 func JoinPackets(ctx context.Context, client, target net.PacketConn, n *Counters) (err error) {
 	if n == nil {
