@@ -124,6 +124,7 @@ func (s *server) forward(ctx context.Context, f *Flow) error {
 func (s *server) dial(ctx context.Context, f *Flow) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
+	defer context.AfterFunc(f.pending.Context(), cancel)() // a full backlog evicts requests
 	f.dialCtx = ctx
 	target, err := s.Dial(ctx, f)
 	if f.endPeek != nil {
