@@ -122,7 +122,7 @@ func copyDatagrams(to, from net.Conn, count, dropped *atomic.Uint64) error {
 			dropped.Add(1)
 		}
 		// A write may be the first to report "port unreachable". Other errors only lose this datagram.
-		if errors.Is(err, syscall.ECONNREFUSED) {
+		if errors.Is(err, syscall.ECONNREFUSED) || isDead(err) {
 			return n, err
 		}
 		return n, nil

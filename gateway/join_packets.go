@@ -2,12 +2,18 @@ package gateway
 
 import (
 	"context"
+	"errors"
+	"io"
 	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 )
 
 // JoinPackets is [Join] for two sockets that are not connected. It relays a client's UDP or pings:
@@ -21,9 +27,15 @@ import (
 // It writes each datagram to the other socket, with the address that its read has returned. So target's
 // WriteTo gets the address to which the client has sent, as a [*net.UDPAddr], and target's ReadFrom must
 // return the IP address and port of the datagram's original sender. To filter or redirect datagrams,
-// wrap these two methods. A datagram that can't be written is dropped, and counted in n, which may be nil.
+// wrap these two methods.
 //
-// JoinPackets closes both sockets and returns when a read fails or ctx is done. Close must therefore end
+// A datagram that can't be written is dropped, and counted in n, which may be nil. If the error says that
+// target has no way to that address, or is [os.ErrPermission], an intercepted client gets the ICMP error of
+// [api.PendingConn.Refuse], and keeps its socket. On Linux it also gets that if a server refuses a datagram
+// of a [*net.UDPConn], on which JoinPackets sets IP_RECVERR.
+//
+// JoinPackets closes both sockets and returns when ctx is done, a read fails, or a write shows that target is closed
+// or has lost its interface. The client's next datagram is then a new request. Close must end
 // a waiting ReadFrom. The result is nil if the client's socket has expired.
 //
 // While it waits, JoinPackets holds no buffer for an [*api.PacketConn], nor on Unix for a [*net.UDPConn].
@@ -43,30 +55,75 @@ func JoinPackets(ctx context.Context, client, target net.PacketConn, n *Counters
 		})
 	}
 	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
+	refuse := func([]byte, netip.AddrPort) {}
+	if c, ok := client.(*api.PacketConn); ok {
+		refuse = friend.Of(c).Refuse
+	}
+	near, far := packetSocketOf(client), packetSocketOf(target)
+	if c, ok := target.(*net.UDPConn); ok {
+		far = withRefusals(c, refuse)
+	}
 	var down sync.WaitGroup
-	down.Go(func() { end(copyPackets(client, target, &n.ToClient, &n.Dropped)) })
-	end(unlessExpired(copyPackets(target, client, &n.ToTarget, &n.Dropped)))
+	down.Go(func() { end(copyPackets(near, far, &n.ToClient, &n.Dropped, nil)) })
+	end(unlessExpired(copyPackets(far, near, &n.ToTarget, &n.Dropped, refuse)))
 	down.Wait()
 	return err
 }
 
-// copyPackets copies one direction until a read fails.
-func copyPackets(to, from net.PacketConn, count, dropped *atomic.Uint64) error {
-	write := func(b []byte, a netip.AddrPort) (int, error) { return to.WriteTo(b, net.UDPAddrFromAddrPort(a)) }
-	switch c := to.(type) { // not by an interface: a type that embeds one of these may have its own WriteTo
+// A packetSocket is one side of JoinPackets.
+type packetSocket struct {
+	read  func(packetFunc) error // as readPackets
+	write func([]byte, netip.AddrPort) (int, error)
+}
+
+func packetSocketOf(c net.PacketConn) (s packetSocket) {
+	s.read = func(f packetFunc) error { return readPackets(c, f) }
+	switch c := c.(type) { // not by an interface: a type that embeds one of these may have its own WriteTo
 	case *api.PacketConn:
-		write = c.WriteToUDPAddrPort
+		s.write = c.WriteToUDPAddrPort
 	case *net.UDPConn:
-		write = c.WriteToUDPAddrPort
+		s.write = c.WriteToUDPAddrPort
+	default:
+		s.write = func(b []byte, a netip.AddrPort) (int, error) { return c.WriteTo(b, net.UDPAddrFromAddrPort(a)) }
 	}
-	return readPackets(from, func(b []byte, a netip.AddrPort) error {
+	return s
+}
+
+// copyPackets copies one direction until a socket fails. refuse may be nil.
+func copyPackets(to, from packetSocket, count, dropped *atomic.Uint64, refuse func([]byte, netip.AddrPort)) error {
+	return from.read(func(b []byte, a netip.AddrPort) error {
 		if !a.IsValid() {
 			dropped.Add(1)
-		} else if _, err := write(b, netip.AddrPortFrom(a.Addr().Unmap(), a.Port())); err != nil {
-			dropped.Add(1)
-		} else {
+			return nil
+		}
+		_, err := to.write(b, netip.AddrPortFrom(a.Addr().Unmap(), a.Port()))
+		if err == nil {
 			count.Add(uint64(len(b))) // a proxy protocol may count its own header too
+			return nil
+		}
+		dropped.Add(1)
+		if isDead(err) {
+			return err
+		}
+		if refuse != nil && isUnroutable(err) {
+			refuse(b, a)
 		}
 		return nil
 	})
+}
+
+// isDead reports whether the error of a write means that the socket will never send again.
+func isDead(err error) bool {
+	return isAny(err, net.ErrClosed, io.ErrClosedPipe, syscall.EPIPE, syscall.ENODEV, syscall.ENXIO)
+}
+
+// isUnroutable reports whether the error of a write would also be that of a dial. Package net returns an
+// AddrError for an IPv6 address on a machine without IPv6.
+func isUnroutable(err error) bool {
+	_, hasWrongFamily := errors.AsType[*net.AddrError](err)
+	return hasWrongFamily || isAny(err, syscall.ENETUNREACH, syscall.EHOSTUNREACH, syscall.EADDRNOTAVAIL, syscall.EAFNOSUPPORT, os.ErrPermission)
+}
+
+func isAny(err error, kinds ...error) bool {
+	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }

@@ -101,7 +101,7 @@ func (ms *mappings) attach(p *peer) (m *mapping, isNew bool, err error) {
 	}
 	if m, isNew = ms.open[key], ms.open[key] == nil; isNew {
 		m = &mapping{key: key, peers: map[netip.AddrPort]*peer{}, aliases: map[netip.Addr]netip.Addr{}}
-		if m.socket, err = listenShared(key.is4, func(to netip.AddrPort, err error) { ms.refused(m, to, err) }); err != nil {
+		if m.socket, err = listenShared(key.is4, func(_ []byte, to netip.AddrPort, err error) { ms.refused(m, to, err) }); err != nil {
 			return nil, false, err
 		}
 		if ms.open == nil {
@@ -171,19 +171,13 @@ func (ms *mappings) send(m *mapping, p *peer) error {
 	return err
 }
 
-// isUnroutable reports whether the error of a write would also be that of a dial.
-func isUnroutable(err error) bool {
-	errno, _ := errors.AsType[syscall.Errno](err)
-	return slices.Contains([]syscall.Errno{syscall.ENETUNREACH, syscall.EHOSTUNREACH, syscall.EADDRNOTAVAIL, syscall.EACCES}, errno)
-}
-
 // receive passes the datagrams that arrive at a mapping to its guest, until the mapping is closed.
 func (ms *mappings) receive(ctx context.Context, running *sync.WaitGroup, policy policy, in *api.Interceptor, m *mapping) {
-	m.socket.readEach(func(b []byte, from netip.AddrPort) {
+	m.socket.readEach(func(b []byte, from netip.AddrPort) error {
 		p := ms.peerAt(m, from)
 		if p == nil {
 			if p = ms.admit(ctx, policy, in, m, from); p == nil {
-				return
+				return nil
 			}
 			running.Go(func() {
 				defer p.end(nil)
@@ -197,6 +191,7 @@ func (ms *mappings) receive(ctx context.Context, running *sync.WaitGroup, policy
 		if errors.Is(err, syscall.ECONNREFUSED) { // the guest has closed its socket
 			p.end(err)
 		}
+		return nil
 	})
 }
 

@@ -4,6 +4,7 @@ package gateway
 
 import (
 	"net"
+	"net/netip"
 	"syscall"
 )
 
@@ -12,3 +13,7 @@ func socketHasUnacked(syscall.Conn) bool { return false }
 func shortenFinWait(net.Conn) {}
 
 func withLocalAddrs(pc net.PacketConn) net.PacketConn { return pc }
+
+func withRefusals(c *net.UDPConn, _ func([]byte, netip.AddrPort)) packetSocket {
+	return packetSocketOf(c)
+}

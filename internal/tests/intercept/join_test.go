@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"os"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -160,6 +162,46 @@ func TestInRingtailtest(t *testing.T) {
 			}
 			if answers < 3 {
 				t.Errorf("%s gets %d answers", name, answers)
+			}
+		}
+	})
+}
+
+// A failing socket returns the error that it has for a destination's port.
+type failing struct {
+	net.PacketConn
+	errs map[int]error
+}
+
+func (f failing) WriteTo(b []byte, to net.Addr) (int, error) {
+	if err := f.errs[to.(*net.UDPAddr).Port]; err != nil {
+		return 0, &net.OpError{Op: "write", Err: err}
+	}
+	return f.PacketConn.WriteTo(b, to)
+}
+
+// The kind of a write's error decides whether the client learns of it, and whether the relay ends.
+func TestJoinPacketsReportsErrors(t *testing.T) {
+	eachRig(t, func(r rig) {
+		exit, _ := r.internet()
+		in := r.intercept("udp", bySource)
+		for _, test := range []struct{ err, client, result error }{
+			{syscall.ENETUNREACH, syscall.ECONNREFUSED, nil},
+			{os.ErrPermission, syscall.ECONNREFUSED, nil},
+			{syscall.EMSGSIZE, os.ErrDeadlineExceeded, nil},
+			{errors.New("unknown"), os.ErrDeadlineExceeded, nil},
+			{syscall.ENODEV, os.ErrDeadlineExceeded, syscall.ENODEV},
+		} {
+			c := must(r.machine.Dial("udp", r.far(0).String())).(*api.PacketConn)
+			must(c.Write(nil))
+			start := time.Now()
+			result := join(r.Context(), accept(in), failing{must(exit.ListenPacket("udp", ":0")), map[int]error{1000: test.err}}, nil)
+			c.SetReadDeadline(start.Add(time.Second))
+			_, err := c.Read(make([]byte, 1))
+			expectError(r.T, "the client after "+test.err.Error(), err, test.client)
+			expectError(r.T, "the result after "+test.err.Error(), <-result, test.result)
+			if hasExpired := time.Since(start) >= 2*time.Minute; hasExpired != (test.result == nil) {
+				r.Errorf("after %v, the relay has lasted %v", test.err, time.Since(start))
 			}
 		}
 	})
