@@ -19,7 +19,7 @@ type Counters struct {
 
 // Join copies data between two connections in both directions until both directions reach EOF, and
 // then closes the connections. It updates n as it copies, unless n is nil. It may change the
-// connections' read deadlines and keep-alive settings.
+// connections' read deadlines, linger and keep-alive settings.
 //
 // EOF is relayed with CloseWrite, and the opposite direction stays open. A connection without a
 // CloseWrite method is closed instead, which is an error for the opposite direction unless that has
@@ -31,7 +31,8 @@ type Counters struct {
 // truncated data for a complete stream, and returns the error. Bytes that arrived before the error
 // are delivered first, because they may explain it: for example, a server can reject an upload and
 // then close. The reset is delayed by up to 5 seconds for this. Join can wait for the ACKs on a
-// Ringtail connection on every system, and on a [net.TCPConn] on Linux.
+// Ringtail connection on every system, and on a [net.TCPConn] on Linux. You needn't wait for Join
+// before you close the host or exit: until Join has relayed EOF to a connection, its linger is zero.
 //
 // Join needs less memory than two calls of [io.Copy]. While it waits, it holds no buffer for a
 // Ringtail connection, nor on Unix for a [net.TCPConn], and 4 KB for other streams with CloseWrite.
