@@ -141,5 +141,8 @@ func (f *Flow) join(ctx context.Context, target net.Conn) (err error) {
 			return err
 		}
 	}
+	if c, ok := f.client.(*api.Conn); ok { // unlike the machine's own programs, a guest can vanish
+		c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true})
+	}
 	return join(ctx, f.client, target, f.peeked.Bytes(), &f.Counters)
 }
