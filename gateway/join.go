@@ -31,8 +31,11 @@ type Counters struct {
 // truncated data for a complete stream, and returns the error. Bytes that arrived before the error
 // are delivered first, because they may explain it: for example, a server can reject an upload and
 // then close. The reset is delayed by up to 5 seconds for this. Join can wait for the ACKs on a
-// Ringtail connection on every system, and on a [net.TCPConn] on Linux. You needn't wait for Join
-// before you close the host or exit: until Join has relayed EOF to a connection, its linger is zero.
+// Ringtail connection on every system, and on a [net.TCPConn] on Linux.
+//
+// You needn't wait for Join before you close the host or exit. It keeps each connection's linger at
+// zero until it has relayed EOF, so a cut stream ends with a reset even if the process is killed.
+// For that, a connection needs a SetLinger method, or a NetConn method like tls.Conn.
 //
 // Join needs less memory than two calls of [io.Copy]. While it waits, it holds no buffer for a
 // Ringtail connection, nor on Unix for a [net.TCPConn], and 4 KB for other streams with CloseWrite.

@@ -2,18 +2,12 @@ package gateway
 
 import (
 	"context"
-	"errors"
-	"io"
 	"net"
 	"net/netip"
-	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/base/friend"
 )
 
 // JoinPackets is [Join] for two sockets that are not connected. It relays a client's UDP or pings:
@@ -29,19 +23,19 @@ import (
 // return the IP address and port of the datagram's original sender. To filter or redirect datagrams,
 // wrap these two methods.
 //
-// A datagram that can't be written is dropped, and counted in n, which may be nil. If the error says that
-// target has no way to that address, or is [os.ErrPermission], an intercepted client gets the ICMP error of
-// [api.PendingConn.Refuse], and keeps its socket. On Linux it also gets that if a server refuses a datagram
-// of a [*net.UDPConn], on which JoinPackets sets IP_RECVERR.
+// A datagram that can't be written is dropped, and counted in n, which may be nil. If the error says
+// that there is no route, or is [os.ErrPermission], an intercepted client also gets the ICMP error
+// of [api.PendingConn.Refuse], and keeps its socket. On Linux, it gets that too if a server refuses
+// a datagram of a [*net.UDPConn], on which JoinPackets sets IP_RECVERR.
 //
-// JoinPackets closes both sockets and returns when ctx is done, a read fails, or a write shows that target is closed
-// or has lost its interface. The client's next datagram is then a new request. Close must end
-// a waiting ReadFrom. The result is nil if the client's socket has expired.
+// JoinPackets closes both sockets and returns when ctx is done, when a read fails, or when a write
+// shows that target is closed or has lost its interface. The client's next datagram is then a new
+// request. Close must end a waiting ReadFrom. The result is nil if the client's socket has expired.
 //
 // While it waits, JoinPackets holds no buffer for an [*api.PacketConn], nor on Unix for a [*net.UDPConn].
 // Any other socket costs 64 KiB, because a smaller buffer could truncate a datagram. If your target is of
-// that kind, answer DNS queries yourself (see [api.InterceptConfig].LocalPorts), since resolvers use a new
-// socket for each query.
+// that kind, answer DNS queries yourself (see [api.InterceptConfig].LocalPorts), since resolvers
+// use a new socket for each query.
 func JoinPackets(ctx context.Context, client, target net.PacketConn, n *Counters) (err error) {
 	if n == nil {
 		n = new(Counters)
@@ -55,16 +49,13 @@ func JoinPackets(ctx context.Context, client, target net.PacketConn, n *Counters
 		})
 	}
 	defer context.AfterFunc(ctx, func() { end(context.Cause(ctx)) })()
-	refuse := func([]byte, netip.AddrPort) {}
-	if c, ok := client.(*api.PacketConn); ok {
-		refuse = friend.Of(c).Refuse
-	}
+	refuse := refuserOf(client)
 	near, far := packetSocketOf(client), packetSocketOf(target)
 	if c, ok := target.(*net.UDPConn); ok {
 		far = withRefusals(c, refuse)
 	}
 	var down sync.WaitGroup
-	down.Go(func() { end(copyPackets(near, far, &n.ToClient, &n.Dropped, nil)) })
+	down.Go(func() { end(copyPackets(near, far, &n.ToClient, &n.Dropped, refuseNothing)) })
 	end(unlessExpired(copyPackets(far, near, &n.ToTarget, &n.Dropped, refuse)))
 	down.Wait()
 	return err
@@ -89,8 +80,9 @@ func packetSocketOf(c net.PacketConn) (s packetSocket) {
 	return s
 }
 
-// copyPackets copies one direction until a socket fails. refuse may be nil.
-func copyPackets(to, from packetSocket, count, dropped *atomic.Uint64, refuse func([]byte, netip.AddrPort)) error {
+// copyPackets copies one direction until a socket fails. It calls refuse for each datagram that has
+// no route.
+func copyPackets(to, from packetSocket, count, dropped *atomic.Uint64, refuse refuser) error {
 	return from.read(func(b []byte, a netip.AddrPort) error {
 		if !a.IsValid() {
 			dropped.Add(1)
@@ -105,25 +97,9 @@ func copyPackets(to, from packetSocket, count, dropped *atomic.Uint64, refuse fu
 		if isDead(err) {
 			return err
 		}
-		if refuse != nil && isUnroutable(err) {
+		if isUnroutable(err) {
 			refuse(b, a)
 		}
 		return nil
 	})
-}
-
-// isDead reports whether the error of a write means that the socket will never send again.
-func isDead(err error) bool {
-	return isAny(err, net.ErrClosed, io.ErrClosedPipe, syscall.EPIPE, syscall.ENODEV, syscall.ENXIO)
-}
-
-// isUnroutable reports whether the error of a write would also be that of a dial. Package net returns an
-// AddrError for an IPv6 address on a machine without IPv6.
-func isUnroutable(err error) bool {
-	_, hasWrongFamily := errors.AsType[*net.AddrError](err)
-	return hasWrongFamily || isAny(err, syscall.ENETUNREACH, syscall.EHOSTUNREACH, syscall.EADDRNOTAVAIL, syscall.EAFNOSUPPORT, os.ErrPermission)
-}
-
-func isAny(err error, kinds ...error) bool {
-	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }

@@ -4,7 +4,6 @@ package gateway
 
 import (
 	"net"
-	"net/netip"
 	"syscall"
 )
 
@@ -14,6 +13,6 @@ func shortenFinWait(net.Conn) {}
 
 func withLocalAddrs(pc net.PacketConn) net.PacketConn { return pc }
 
-func withRefusals(c *net.UDPConn, _ func([]byte, netip.AddrPort)) packetSocket {
+func withRefusals(c *net.UDPConn, _ refuser) packetSocket {
 	return packetSocketOf(c)
 }

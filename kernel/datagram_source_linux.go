@@ -16,7 +16,7 @@ type replySources struct {
 	// sole lists the addresses that were the only ones of their family at the time of the bind. A
 	// route chooses them anyway. An address that the machine gets later is thus remembered.
 	sole  []netip.Addr
-	table replysource.Table
+	table replysource.Table[netip.Addr]
 }
 
 // beginReplySources is called after a successful bind to at.

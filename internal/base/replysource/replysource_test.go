@@ -7,7 +7,7 @@ import (
 
 func TestTableKeepsOnlyRecentPeers(t *testing.T) {
 	peer, source := netip.MustParseAddrPort("10.0.0.2:4000"), netip.MustParseAddr("10.0.0.5")
-	var table Table
+	var table Table[netip.Addr]
 	for i := range uint64(5 * generation) {
 		table.Put(i, peer, source)
 		if i >= generation && table.Get(i-generation, peer) != source {

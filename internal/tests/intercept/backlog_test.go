@@ -59,10 +59,7 @@ func TestContextOfRequest(t *testing.T) {
 				}()
 				return must(in.Next())
 			}
-			accepted, expired, late, refused := next(), next(), next(), next()
-			accepted.Context()
-			expired.Context()
-			refused.Context()
+			accepted, expired, refused := next(), next(), next()
 			c := must(accepted.Accept())
 			refused.Refuse()
 			expectError(r.T, "after Refuse", refused.Context().Err(), context.Canceled)
@@ -70,7 +67,19 @@ func TestContextOfRequest(t *testing.T) {
 			c.Close()
 			expectError(r.T, "after Accept", accepted.Context().Err(), nil)
 			expectError(r.T, "after Timeout", context.Cause(expired.Context()), syscall.ETIMEDOUT)
-			expectError(r.T, "a first call after Timeout", context.Cause(late.Context()), syscall.ETIMEDOUT)
+			open := next()
+			in.Close()
+			expectError(r.T, "after Close", context.Cause(open.Context()), syscall.ECONNABORTED)
 		}
+	})
+}
+
+func TestHostsCloseEndsContext(t *testing.T) {
+	eachRig(t, func(r rig) {
+		in := r.intercept("tcp", api.InterceptConfig{})
+		go r.machine.Dial("tcp", r.far(0).String())
+		p := must(in.Next())
+		must(0, r.proxyHost.Close())
+		expectError(r.T, "after Close", p.Context().Err(), context.Canceled)
 	})
 }

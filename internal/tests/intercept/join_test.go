@@ -107,7 +107,7 @@ func TestJoinPacketsRelaysPings(t *testing.T) {
 func TestJoinPacketsEndsWithTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		machine, proxy := onTUN(t, stack.Config{})
-		r := rig{t, families[0], api.New(machine, api.Config{}).Net(), api.New(proxy, api.Config{}).Net(), proxy}
+		r := newRig(t, families[0], machine, proxy)
 		exit, _ := r.internet()
 		in, c, target := r.intercept("udp", bySource), r.socket(r.udp), must(exit.ListenPacket("udp", ":0"))
 		must(c.WriteToUDPAddrPort(nil, r.far(0)))
@@ -187,7 +187,9 @@ func TestJoinPacketsReportsErrors(t *testing.T) {
 		in := r.intercept("udp", bySource)
 		for _, test := range []struct{ err, client, result error }{
 			{syscall.ENETUNREACH, syscall.ECONNREFUSED, nil},
+			{syscall.Errno(10051), syscall.ECONNREFUSED, nil}, // the same on Windows
 			{os.ErrPermission, syscall.ECONNREFUSED, nil},
+			{syscall.Errno(10013), syscall.ECONNREFUSED, nil},
 			{syscall.EMSGSIZE, os.ErrDeadlineExceeded, nil},
 			{errors.New("unknown"), os.ErrDeadlineExceeded, nil},
 			{syscall.ENODEV, os.ErrDeadlineExceeded, syscall.ENODEV},

@@ -1,15 +1,18 @@
 package intercept
 
 import (
+	"context"
 	"io"
-	"net"
 	"net/netip"
 	"slices"
 	"syscall"
 	"testing"
 	"testing/synctest"
 
+	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/ringtailtest"
+	"github.com/ringtail-net/ringtail/stack"
 )
 
 var servesDNS = api.InterceptConfig{BySource: true, LocalPorts: []uint16{53}}
@@ -58,19 +61,19 @@ func TestLocalPortsReplyAsEachServer(t *testing.T) {
 	eachRig(t, func(r rig) {
 		r.intercept("udp", servesDNS)
 		server, c := must(r.proxy.ListenPacket("udp", ":53")).(*api.PacketConn), r.socket(r.udp)
-		source := netip.AddrPortFrom(r.client, c.LocalAddr().(*net.UDPAddr).AddrPort().Port())
+		source := r.addressOf(c)
 		for range 2 {
-			var askers []netip.AddrPort
+			var clients []netip.AddrPort
 			for n := range 400 {
 				must(c.WriteToUDPAddrPort(nil, r.dns(n/2))) // A and AAAA
 				_, from, err := read(server)
-				askers = append(askers, must(from, err))
+				clients = append(clients, must(from, err))
 			}
-			if askers[0] != source || askers[1] != source {
-				r.Errorf("the first queries are from %v, want %v", askers[:2], source)
+			if clients[0] != source || clients[1] != source {
+				r.Errorf("the first queries are from %v, want %v", clients[:2], source)
 			}
-			for n, asker := range slices.Backward(askers) {
-				must(server.WriteToUDPAddrPort(pattern(n), asker))
+			for n, client := range slices.Backward(clients) {
+				must(server.WriteToUDPAddrPort(pattern(n), client))
 				expect(r.T, c, pattern(n), r.dns(n/2))
 			}
 		}
@@ -94,5 +97,85 @@ func TestLocalPortsOfTCP(t *testing.T) {
 			c.Close()
 		}
 		expectNoRequest(r.T, in)
+	})
+}
+
+// A server that never answers some queries, as for a dead upstream, still answers the others in the right name.
+func TestLocalPortsBesideUnansweredQueries(t *testing.T) {
+	eachRig(t, func(r rig) {
+		r.intercept("udp", servesDNS)
+		server, c := must(r.proxy.ListenPacket("udp", ":53")).(*api.PacketConn), r.socket(r.udp)
+		ask := func(n int) netip.AddrPort {
+			must(c.WriteToUDPAddrPort(nil, r.dns(n)))
+			_, from, err := read(server)
+			return must(from, err)
+		}
+		seen := map[netip.AddrPort]bool{}
+		for range 50 {
+			seen[ask(0)], seen[ask(1)] = true, true
+			must(server.WriteToUDPAddrPort([]byte("!"), ask(2)))
+			expect(r.T, c, []byte("!"), r.dns(2))
+		}
+		if len(seen) != 2 {
+			r.Errorf("the retries for two servers come from %d addresses", len(seen))
+		}
+	})
+}
+
+// The same socket also serves the host's own address.
+func TestLocalPortsBesideOwnAddress(t *testing.T) {
+	for _, f := range families {
+		synctest.Test(t, func(t *testing.T) {
+			machine, proxy := onEthernet(t, stack.Config{})
+			r := newRig(t, f, machine, proxy)
+			r.intercept("udp", servesDNS)
+			server, c := must(r.proxy.ListenPacket("udp", ":53")).(*api.PacketConn), r.socket(r.udp)
+			own := netip.AddrPortFrom(netip.PrefixFrom(r.client, r.client.BitLen()-8).Masked().Addr().Next(), 53)
+			for _, servers := range [][]netip.AddrPort{{own, r.dns(0)}, {r.dns(0), own}} {
+				var clients []netip.AddrPort
+				for _, to := range servers {
+					must(c.WriteToUDPAddrPort(nil, to))
+					_, from, err := read(server)
+					clients = append(clients, must(from, err))
+				}
+				for n, client := range clients {
+					must(server.WriteToUDPAddrPort(pattern(n), client))
+					expect(t, c, pattern(n), servers[n])
+				}
+			}
+		})
+	}
+}
+
+func TestLocalPortsInRingtailtest(t *testing.T) {
+	ringtailtest.Run(t, func(t *testing.T, network *ringtailtest.Network) {
+		f := families[0] // the network has no IPv6
+		proxy := network.Host("proxy").Net()
+		client := network.Open(ringtail.Config{Name: "client", Gateways: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}).Net()
+		r := rig{T: t, family: f, machine: client, proxy: proxy}
+		r.intercept("udp", servesDNS)
+		in := r.intercept("tcp", servesDNS)
+		go serveUDP(must(proxy.ListenPacket("udp", ":53")))
+		c, answered := r.socket(f.udp), map[netip.AddrPort]bool{}
+		for try := 0; try < 40 && len(answered) < 2; try++ { // the network may lose packets
+			must(c.WriteToUDPAddrPort([]byte(f.dns(try%2).String()), f.dns(try%2)))
+			if got, from, err := read(c); err == nil {
+				if answered[from] = true; string(got) != from.String() {
+					t.Errorf("the answer of %s comes from %v", got, from)
+				}
+			}
+		}
+		if len(answered) != 2 {
+			t.Errorf("only %v have answered", answered)
+		}
+
+		must(proxy.Listen("tcp", ":53"))
+		must(client.Dial("tcp", f.dns(0).String())).Close()
+		go client.DialContext(t.Context(), "tcp", f.far(0).String())
+		p := must(in.Next())
+		<-p.Context().Done()
+		if expectError(t, "the request's context", context.Cause(p.Context()), syscall.ETIMEDOUT); p.Destination() != f.far(0) {
+			t.Errorf("the interceptor has a request for %v", p.Destination())
+		}
 	})
 }

@@ -110,6 +110,12 @@ type rig struct {
 	family
 	machine, proxy *api.Net
 	proxyHost      *stack.Host
+	lib            *api.LibOS // of the proxy
+}
+
+func newRig(t *testing.T, f family, machine, proxy *stack.Host) rig {
+	lib := api.New(proxy, api.Config{})
+	return rig{t, f, api.New(machine, api.Config{}).Net(), lib.Net(), proxy, lib}
 }
 
 // onTUN returns a machine without a gateway, and a proxy without an address.
@@ -154,7 +160,7 @@ func eachRig(t *testing.T, test func(r rig)) {
 					if kind.core > 0 {
 						lib = lib.PerCore()[kind.core]
 					}
-					test(rig{t, f, api.New(machine, api.Config{}).Net(), lib.Net(), proxy})
+					test(rig{t, f, api.New(machine, api.Config{}).Net(), lib.Net(), proxy, lib})
 				})
 			})
 		}
@@ -175,6 +181,11 @@ func (r rig) socket(network string) *api.PacketConn {
 		address = ""
 	}
 	return must(r.machine.ListenPacket(network, address)).(*api.PacketConn)
+}
+
+// addressOf returns the address at which the proxy sees a socket of the machine.
+func (r rig) addressOf(c *api.PacketConn) netip.AddrPort {
+	return netip.AddrPortFrom(r.client, c.LocalAddr().(*net.UDPAddr).AddrPort().Port())
 }
 
 func accept(in *api.Interceptor) *api.PacketConn {

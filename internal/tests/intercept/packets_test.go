@@ -13,6 +13,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 	"github.com/ringtail-net/ringtail/hal/tun"
+	"github.com/ringtail-net/ringtail/internal/contract/optiontable"
 	"github.com/ringtail-net/ringtail/stack"
 	"gvisor.dev/gvisor/pkg/tcpip/checksum"
 )
@@ -37,7 +38,7 @@ func (w wire) send(packets ...[]byte) {
 	}
 }
 
-const protoUDP, protoICMP4, protoICMP6, protoFragment = 17, 1, 58, 44
+const protoTCP, protoUDP, protoICMP4, protoICMP6, protoFragment = 6, 17, 1, 58, 44
 
 var be = binary.BigEndian
 
@@ -62,9 +63,9 @@ func ipPacket(from, to netip.Addr, proto byte, fragment uint16, payload []byte) 
 	return p
 }
 
-// withChecksum fills in the checksum of a UDP or ICMP message, if it has room for one.
+// withChecksum fills in the checksum of a TCP, UDP or ICMP message, if it has room for one.
 func withChecksum(from, to netip.Addr, proto byte, message []byte) []byte {
-	at := map[bool]int{true: 6, false: 2}[proto == protoUDP]
+	at := map[byte]int{protoTCP: 16, protoUDP: 6, protoICMP4: 2, protoICMP6: 2}[proto]
 	m := bytes.Clone(message)
 	if len(m) < at+2 {
 		return m
@@ -89,6 +90,12 @@ func message(from, to netip.AddrPort, proto byte, payload []byte) []byte {
 
 func packet(from, to netip.AddrPort, proto byte, payload []byte) []byte {
 	return ipPacket(from.Addr(), to.Addr(), proto, 0, message(from, to, proto, payload))
+}
+
+// syn returns the first segment of a connection.
+func syn(from, to netip.AddrPort) []byte {
+	ports := be.AppendUint16(be.AppendUint16(nil, from.Port()), to.Port())
+	return withChecksum(from.Addr(), to.Addr(), protoTCP, append(ports, []byte{8: 5 << 4, 9: 2, 10: 1, 15: 0}...))
 }
 
 // fragments splits a message of more than 8 bytes after its first 8.
@@ -132,12 +139,12 @@ func TestMalformedPacketsAreCounted(t *testing.T) {
 				sendMalformed()
 				expectNoRequest(t, in)
 				w.send(fragments(f.client, f.remote, c.proto, c.good)...)
-				mirror := accept(in)
-				if got, _, err := read(mirror); !bytes.HasSuffix(got, pattern(30)) {
+				session := accept(in)
+				if got, _, err := read(session); !bytes.HasSuffix(got, pattern(30)) {
 					t.Errorf("%s: the good message reads as %x, %v", c.network, got, err)
 				}
 				sendMalformed()
-				if got, _, err := read(mirror); err == nil {
+				if got, _, err := read(session); err == nil {
 					t.Errorf("%s: read %x", c.network, got)
 				}
 			})
@@ -161,17 +168,18 @@ func TestTrailerIsCut(t *testing.T) {
 			m := append(message(netip.AddrPortFrom(f.client, 5), f.far(0), protoUDP, []byte("data")), "trailer"...)
 			whole := ipPacket(f.client, f.remote, protoUDP, 0, m)
 			w.send(whole)
-			mirror := accept(in)
+			session := accept(in)
 			w.send(append(fragments(f.client, f.remote, protoUDP, m), whole)...)
 			for range 3 {
-				expect(t, mirror, []byte("data"), f.far(0))
+				expect(t, session, []byte("data"), f.far(0))
 			}
 		})
 	}
 }
 
-// FuzzTransit gives a proxy that answers all UDP and pings a list of messages. Each consists of a byte of choices, a
-// length, and that many bytes. The proxy must survive, and must send only valid packets.
+// FuzzTransit gives a proxy a list of messages. Each consists of a byte of choices, a length, and that many bytes.
+// The proxy answers or refuses all UDP and pings, and serves port 53 itself.
+// The proxy must survive, and must send only valid packets.
 func FuzzTransit(f *testing.F) {
 	const isIPv6, isUDP, inFragments, isRaw, keepsChecksum = 1, 2, 4, 8, 16
 	for v, fam := range families {
@@ -188,6 +196,11 @@ func FuzzTransit(f *testing.F) {
 				add(how, echo(fam.reply, 1, 9))
 				add(how, slices.Concat(tooBig, quote))
 				add(isRaw, packet(from, fam.far(1), protoUDP, nil))
+				add(how|isUDP, message(from, fam.dns(0), protoUDP, pattern(9)))
+				add(isRaw, packet(from, fam.dns(1), protoUDP, nil))
+				add(how|isUDP, message(from, to, protoUDP, pattern(refusedSize)))
+				add(how, echo(fam.request, 2, refusedSize-8))
+				add(isRaw, ipPacket(fam.client, fam.remote, protoTCP, 0, syn(from, fam.dns(0))))
 				add(how, slices.Concat(unreachable, quote))
 			}
 			f.Add(list)
@@ -196,9 +209,12 @@ func FuzzTransit(f *testing.F) {
 	f.Fuzz(func(t *testing.T, list []byte) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWire(t)
-			for _, network := range []string{"udp", "icmp4", "icmp6"} {
-				go answerAll(must(w.proxy.Intercept(network, api.InterceptConfig{BySource: len(list)%4 != 1, Idle: time.Second})), network)
+			cfg := api.InterceptConfig{BySource: len(list)%4 != 1, Idle: time.Second, LocalPorts: []uint16{53}}
+			for _, network := range []string{"tcp", "udp", "icmp4", "icmp6"} {
+				go answerAll(must(w.proxy.Intercept(network, cfg)), network)
 			}
+			go serveUDP(must(w.proxy.ListenPacket("udp", ":53")))
+			must(w.proxy.Listen("tcp", ":53"))
 			for len(list) >= 2 {
 				choices, m := list[0], list[2:min(len(list), 2+int(list[1]))]
 				list = list[2+len(m):]
@@ -220,17 +236,17 @@ func FuzzTransit(f *testing.F) {
 				}
 			}
 			time.Sleep(2 * time.Minute)
-			if n := w.host.Stats().Sockets; n != 3 {
-				t.Errorf("%d sockets are open besides the interceptors", n-3)
+			if n := w.host.Stats().Sockets; n != 6 {
+				t.Errorf("%d sockets are open besides the interceptors and the servers", n-6)
 			}
 		})
 	})
 }
 
-// answerAll echoes datagrams and answers pings. It refuses the ports that are multiples of 3.
+// answerAll echoes datagrams and answers pings. It refuses TCP, and the ports that are multiples of 3.
 func answerAll(in *api.Interceptor, network string) {
 	for p, err := in.Next(); err == nil; p, err = in.Next() {
-		if p.Source().Port()%3 == 0 && p.Source().Port() > 0 {
+		if network == "tcp" || (p.Source().Port()%3 == 0 && p.Source().Port() > 0) {
 			p.Refuse()
 		} else if c, err := p.Accept(); err == nil {
 			go answer(c.(*api.PacketConn), network)
@@ -238,12 +254,19 @@ func answerAll(in *api.Interceptor, network string) {
 	}
 }
 
+// refusedSize is the size of the messages that answer refuses, as JoinPackets does without a route.
+const refusedSize = 13
+
 func answer(c *api.PacketConn, network string) {
 	defer c.Close()
 	for b := make([]byte, 64<<10); ; {
 		n, to, err := c.ReadFromUDPAddrPort(b)
 		if err != nil {
 			return
+		}
+		if n == refusedSize {
+			c.SetOption(optiontable.Refusal{To: to, Head: [8]byte(b)})
+			continue
 		}
 		if reply, isPing := map[string]byte{"icmp4": 0, "icmp6": 129}[network]; isPing {
 			b[0] = reply

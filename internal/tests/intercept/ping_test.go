@@ -28,24 +28,24 @@ func TestPingBySource(t *testing.T) {
 	eachRig(t, func(r rig) {
 		in, c := r.intercept(r.icmp, bySource), r.socket(r.icmp)
 		var p *api.PendingConn
-		var mirror *api.PacketConn
+		var session *api.PacketConn
 		for n := range 20 {
 			size := []int{4000, 0, 56, 1400, 65000}[n%5] // the first and the last need fragments
 			must(c.WriteToUDPAddrPort(echo(r.request, byte(n), size), r.host(n)))
 			if n == 0 {
 				p = must(in.Next())
-				mirror = must(p.Accept()).(*api.PacketConn)
+				session = must(p.Accept()).(*api.PacketConn)
 			}
-			ident := expectEcho(r.T, mirror, echo(r.request, byte(n), size), r.host(n).Addr())
+			ident := expectEcho(r.T, session, echo(r.request, byte(n), size), r.host(n).Addr())
 			if p.Source() != netip.AddrPortFrom(r.client, ident) || p.Destination() != r.host(0) {
 				r.Fatalf("the request is from %v to %v, and the identifier is %d", p.Source(), p.Destination(), ident)
 			}
-			must(mirror.WriteToUDPAddrPort(echo(r.reply, byte(n), size), r.host(n)))
+			must(session.WriteToUDPAddrPort(echo(r.reply, byte(n), size), r.host(n)))
 			expectEcho(r.T, c, echo(r.reply, byte(n), size), r.host(n).Addr())
 		}
 		expectNoRequest(r.T, in)
 		for _, bad := range [][]byte{nil, {r.reply}, echo(r.request, 0, 0), {r.reply, 1, 7: 0}, {3, 7: 0}} {
-			_, err := mirror.WriteToUDPAddrPort(bad, r.host(0))
+			_, err := session.WriteToUDPAddrPort(bad, r.host(0))
 			expectError(r.T, "a write of another message", err, syscall.EINVAL)
 		}
 	})
@@ -55,19 +55,19 @@ func TestPingBySource(t *testing.T) {
 func TestPingByDestination(t *testing.T) {
 	eachRig(t, func(r rig) {
 		in, c := r.intercept(r.icmp, api.InterceptConfig{}), r.socket(r.icmp)
-		var mirrors []*api.PacketConn
+		var sessions []*api.PacketConn
 		for round := range 2 {
 			for n := range 3 {
 				must(c.WriteToUDPAddrPort(echo(r.request, byte(n), 56), r.host(n)))
 				if round == 0 {
-					mirrors = append(mirrors, accept(in))
+					sessions = append(sessions, accept(in))
 				}
-				expectEcho(r.T, mirrors[n], echo(r.request, byte(n), 56), r.client)
-				must(mirrors[n].Write(echo(r.reply, byte(n), 56)))
+				expectEcho(r.T, sessions[n], echo(r.request, byte(n), 56), r.client)
+				must(sessions[n].Write(echo(r.reply, byte(n), 56)))
 				expectEcho(r.T, c, echo(r.reply, byte(n), 56), r.host(n).Addr())
 			}
 		}
-		mirrors[0].Close()
+		sessions[0].Close()
 		must(c.WriteToUDPAddrPort(echo(r.request, 9, 0), r.host(0)))
 		expectEcho(r.T, accept(in), echo(r.request, 9, 0), r.client)
 	})
@@ -84,9 +84,9 @@ func TestPingRefusal(t *testing.T) {
 		expectError(r.T, "Refuse", err, prohibited)
 
 		must(c.WriteToUDPAddrPort(echo(r.request, 2, 56), r.host(0)))
-		mirror := accept(in)
-		must(0, mirror.SetOption(api.Linger(0)))
-		mirror.Close()
+		session := accept(in)
+		must(0, session.SetOption(api.Linger(0)))
+		session.Close()
 		_, _, err = read(c)
 		expectError(r.T, "a linger of 0", err, prohibited)
 	})

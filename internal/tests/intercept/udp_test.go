@@ -1,6 +1,7 @@
 package intercept
 
 import (
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -35,19 +36,19 @@ func TestBySource(t *testing.T) {
 		if p.Source() != source || p.Destination() != r.far(0) {
 			r.Errorf("the request is from %v to %v", p.Source(), p.Destination())
 		}
-		mirror := must(p.Accept()).(*api.PacketConn)
-		if mirror.LocalAddr().String() != source.String() || mirror.RemoteAddr() != nil {
-			r.Errorf("the socket has the addresses %v and %v", mirror.LocalAddr(), mirror.RemoteAddr())
+		session := must(p.Accept()).(*api.PacketConn)
+		if session.LocalAddr().String() != source.String() || session.RemoteAddr() != nil {
+			r.Errorf("the socket has the addresses %v and %v", session.LocalAddr(), session.RemoteAddr())
 		}
 		for n, size := range sizes {
-			expect(r.T, mirror, pattern(size), r.far(n))
+			expect(r.T, session, pattern(size), r.far(n))
 		}
 		for n := range 60 {
 			data := pattern(sizes[n%len(sizes)])
 			must(c.WriteToUDPAddrPort(data, r.far(n)))
-			expect(r.T, mirror, data, r.far(n))
+			expect(r.T, session, data, r.far(n))
 			for _, from := range []netip.AddrPort{r.far(n), r.far(n), r.far(n + 100)} { // the last is a stranger
-				must(mirror.WriteTo(data, udpAddr(from)))
+				must(session.WriteTo(data, udpAddr(from)))
 				expect(r.T, c, data, from)
 			}
 		}
@@ -57,7 +58,7 @@ func TestBySource(t *testing.T) {
 		expect(r.T, accept(in), []byte("other"), r.far(0))
 		in.Close()
 		must(c.WriteToUDPAddrPort([]byte("still"), r.far(70)))
-		expect(r.T, mirror, []byte("still"), r.far(70))
+		expect(r.T, session, []byte("still"), r.far(70))
 	})
 }
 
@@ -66,9 +67,9 @@ func TestBySourceBatches(t *testing.T) {
 	eachRig(t, func(r rig) {
 		in, c := r.intercept("udp", bySource), r.socket(r.udp)
 		must(c.WriteToUDPAddrPort(nil, r.far(0)))
-		mirror := accept(in)
-		expect(r.T, mirror, nil, r.far(0))
-		for _, ends := range [][2]*api.PacketConn{{c, mirror}, {mirror, c}} {
+		session := accept(in)
+		expect(r.T, session, nil, r.far(0))
+		for _, ends := range [][2]*api.PacketConn{{c, session}, {session, c}} {
 			var batch []api.Message
 			for _, size := range []int{500, 500, 500, 9} {
 				batch = append(batch, api.Message{Buffers: [][]byte{pattern(size)}, Addr: r.far(1)})
@@ -90,7 +91,7 @@ func TestBySourceRefusesBadAddresses(t *testing.T) {
 	eachRig(t, func(r rig) {
 		in, c := r.intercept("udp", bySource), r.socket(r.udp)
 		must(c.WriteToUDPAddrPort(nil, r.far(0)))
-		mirror := accept(in)
+		session := accept(in)
 		bad := []string{"127.0.0.1", "::1", "0.0.0.0", "::", "224.0.0.1", "ff02::1", "255.255.255.255", "fe80::1"}
 		for _, f := range families {
 			if f != r.family {
@@ -101,16 +102,16 @@ func TestBySourceRefusesBadAddresses(t *testing.T) {
 			bad = append(bad, own.Addr().String())
 		}
 		for _, a := range bad {
-			_, err := mirror.WriteToUDPAddrPort(nil, netip.AddrPortFrom(netip.MustParseAddr(a), 1))
+			_, err := session.WriteToUDPAddrPort(nil, netip.AddrPortFrom(netip.MustParseAddr(a), 1))
 			expectError(r.T, a, err, syscall.EADDRNOTAVAIL)
 		}
-		_, err := mirror.WriteToUDPAddrPort(nil, netip.AddrPortFrom(r.remote, 0))
+		_, err := session.WriteToUDPAddrPort(nil, netip.AddrPortFrom(r.remote, 0))
 		expectError(r.T, "port 0", err, syscall.EINVAL)
-		_, err = mirror.Write([]byte("?"))
+		_, err = session.Write([]byte("?"))
 		expectError(r.T, "no address", err, syscall.EDESTADDRREQ)
-		_, err = mirror.WriteToUDPAddrPort(make([]byte, 65528), r.far(0))
+		_, err = session.WriteToUDPAddrPort(make([]byte, 65528), r.far(0))
 		expectError(r.T, "too long", err, syscall.EMSGSIZE)
-		must(mirror.WriteToUDPAddrPort([]byte("good"), r.far(0)))
+		must(session.WriteToUDPAddrPort([]byte("good"), r.far(0)))
 		expect(r.T, c, []byte("good"), r.far(0))
 	})
 }
@@ -120,24 +121,24 @@ func TestBySourceExpires(t *testing.T) {
 	eachRig(t, func(r rig) {
 		in, c := r.intercept("udp", api.InterceptConfig{BySource: true, Idle: 4 * time.Second}), r.socket(r.udp)
 		must(c.WriteToUDPAddrPort(nil, r.far(0)))
-		mirror := accept(in)
-		expect(r.T, mirror, nil, r.far(0))
-		for _, ends := range [][2]*api.PacketConn{{c, mirror}, {mirror, c}} {
+		session := accept(in)
+		expect(r.T, session, nil, r.far(0))
+		for _, ends := range [][2]*api.PacketConn{{c, session}, {session, c}} {
 			for _, size := range []int{1, 1, 1, 1, 3000, 3000, 3000, 3000} {
 				time.Sleep(3 * time.Second)
 				must(ends[0].WriteToUDPAddrPort(pattern(size), r.far(1)))
 				expect(r.T, ends[1], pattern(size), r.far(1))
 			}
 		}
-		_, _, err := read(mirror)
+		_, _, err := read(session)
 		expectError(r.T, "a read", err, syscall.ETIMEDOUT)
-		_, err = mirror.WriteToUDPAddrPort(nil, r.far(1))
+		_, err = session.WriteToUDPAddrPort(nil, r.far(1))
 		expectError(r.T, "a write", err, syscall.ETIMEDOUT)
 
 		must(c.WriteToUDPAddrPort(nil, r.far(2)))
 		next := accept(in)
 		expect(r.T, next, nil, r.far(2))
-		mirror.Close()
+		session.Close()
 		must(c.WriteToUDPAddrPort(nil, r.far(3)))
 		expect(r.T, next, nil, r.far(3))
 	})
@@ -149,21 +150,21 @@ func TestPortUnreachable(t *testing.T) {
 		in := r.intercept("udp", bySource)
 		c := must(r.machine.Dial("udp", r.far(0).String())).(*api.PacketConn)
 		must(c.Write([]byte("?")))
-		mirror := accept(in)
-		expect(r.T, mirror, []byte("?"), r.far(0))
+		session := accept(in)
+		expect(r.T, session, []byte("?"), r.far(0))
 		for range 10 {
-			must(mirror.WriteToUDPAddrPort(nil, r.far(1))) // the socket refuses a stranger, but is still open
+			must(session.WriteToUDPAddrPort(nil, r.far(1))) // the socket refuses a stranger, but is still open
 			time.Sleep(119 * time.Second)
-			must(mirror.WriteToUDPAddrPort([]byte("!"), r.far(0)))
+			must(session.WriteToUDPAddrPort([]byte("!"), r.far(0)))
 			expect(r.T, c, []byte("!"), r.far(0))
 			must(c.Write([]byte("?")))
-			expect(r.T, mirror, []byte("?"), r.far(0))
+			expect(r.T, session, []byte("?"), r.far(0))
 		}
 		c.Close()
 		var err error
 		start := time.Now()
 		for ; err == nil && time.Since(start) < time.Hour; time.Sleep(time.Second) {
-			_, err = mirror.WriteToUDPAddrPort(nil, r.far(0))
+			_, err = session.WriteToUDPAddrPort(nil, r.far(0))
 		}
 		expectError(r.T, "a stream to a closed socket", err, syscall.ETIMEDOUT)
 		if d := time.Since(start); d < 2*time.Minute || d > 5*time.Minute {
@@ -182,9 +183,9 @@ func TestBySourceRefusal(t *testing.T) {
 		expectError(r.T, "Refuse", err, syscall.ECONNREFUSED)
 
 		must(c.Write([]byte("?")))
-		mirror := accept(in)
-		must(0, mirror.SetOption(api.Linger(0)))
-		mirror.Close()
+		session := accept(in)
+		must(0, session.SetOption(api.Linger(0)))
+		session.Close()
 		_, _, err = read(c)
 		expectError(r.T, "a linger of 0", err, syscall.ECONNREFUSED)
 	})
@@ -194,11 +195,11 @@ func TestOpenBySource(t *testing.T) {
 	eachRig(t, func(r rig) {
 		in, c := r.intercept("udp", bySource), r.socket(r.udp)
 		source := netip.AddrPortFrom(r.client, c.LocalAddr().(*net.UDPAddr).AddrPort().Port())
-		mirror := must(in.Open(source, r.far(0))).(*api.PacketConn)
-		must(mirror.WriteToUDPAddrPort([]byte("!"), r.far(1)))
+		session := must(in.Open(source, r.far(0))).(*api.PacketConn)
+		must(session.WriteToUDPAddrPort([]byte("!"), r.far(1)))
 		expect(r.T, c, []byte("!"), r.far(1))
 		must(c.WriteToUDPAddrPort([]byte("?"), r.far(2)))
-		expect(r.T, mirror, []byte("?"), r.far(2))
+		expect(r.T, session, []byte("?"), r.far(2))
 		_, err := in.Open(source, r.far(3))
 		expectError(r.T, "a second Open", err, syscall.EADDRINUSE)
 	})
@@ -208,8 +209,8 @@ func TestMulticastAndBroadcastAreNotIntercepted(t *testing.T) {
 	eachRig(t, func(r rig) {
 		in, c := r.intercept("udp", bySource), r.socket(r.udp)
 		must(c.WriteToUDPAddrPort(nil, r.far(0)))
-		mirror := accept(in)
-		expect(r.T, mirror, nil, r.far(0))
+		session := accept(in)
+		expect(r.T, session, nil, r.far(0))
 		group := netip.MustParseAddrPort("[ff05::c]:1900")
 		if r.client.Is4() {
 			group = netip.MustParseAddrPort("239.255.255.250:1900")
@@ -222,7 +223,7 @@ func TestMulticastAndBroadcastAreNotIntercepted(t *testing.T) {
 			r.Errorf("the member reads %q, %v", got, err)
 		}
 		must(c.WriteToUDPAddrPort([]byte("unicast"), r.far(1)))
-		expect(r.T, mirror, []byte("unicast"), r.far(1))
+		expect(r.T, session, []byte("unicast"), r.far(1))
 	})
 }
 
@@ -230,21 +231,21 @@ func TestMulticastAndBroadcastAreNotIntercepted(t *testing.T) {
 func TestBySourceLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		machine, proxy := onTUN(t, stack.Config{Limits: stack.Limits{ConnsPerPeer: 2}})
-		r := rig{t, families[0], api.New(machine, api.Config{}).Net(), api.New(proxy, api.Config{}).Net(), proxy}
+		r := newRig(t, families[0], machine, proxy)
 		in := r.intercept("udp", bySource)
-		var mirrors []*api.PacketConn
+		var sessions []*api.PacketConn
 		for range 3 {
 			c := r.socket(r.udp)
 			for n := range 5 {
 				must(c.WriteToUDPAddrPort(nil, r.far(n)))
 			}
 			synctest.Wait()
-			mirrors = append(mirrors, accept(in))
+			sessions = append(sessions, accept(in))
 		}
-		_, _, err := read(mirrors[0])
+		_, _, err := read(sessions[0])
 		expectError(t, "the oldest socket", err, syscall.ETIMEDOUT)
-		expect(t, mirrors[1], nil, r.far(0))
-		expect(t, mirrors[2], nil, r.far(0))
+		expect(t, sessions[1], nil, r.far(0))
+		expect(t, sessions[2], nil, r.far(0))
 	})
 }
 
@@ -268,7 +269,7 @@ func TestBySourceBacklog(t *testing.T) {
 // and runs in real time because gVisor's own goroutines would stop a bubble's clock.
 func TestBySourceWithForeignGoroutines(t *testing.T) {
 	machine, proxy := onTUN(t, stack.Config{Foreign: true})
-	r := rig{t, families[0], api.New(machine, api.Config{}).Net(), api.New(proxy, api.Config{}).Net(), proxy}
+	r := newRig(t, families[0], machine, proxy)
 	in, c := r.intercept("udp", bySource), r.socket(r.udp)
 	own := must(r.proxy.ListenPacket("udp4", "127.0.0.1:9"))
 	defer own.Close()
@@ -280,15 +281,15 @@ func TestBySourceWithForeignGoroutines(t *testing.T) {
 	defer must(foreign, err).Close()
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	var mirror *api.PacketConn
+	var session *api.PacketConn
 	for n := range 100 {
 		sending.Go(func() { foreign.Write([]byte("foreign")) })
 		must(c.WriteToUDPAddrPort(pattern(n), r.far(n)))
 		if n == 0 {
-			mirror = accept(in)
+			session = accept(in)
 		}
-		expect(t, mirror, pattern(n), r.far(n))
-		must(mirror.WriteToUDPAddrPort(pattern(n), r.far(n)))
+		expect(t, session, pattern(n), r.far(n))
+		must(session.WriteToUDPAddrPort(pattern(n), r.far(n)))
 		expect(t, c, pattern(n), r.far(n))
 	}
 }
@@ -315,5 +316,58 @@ func TestBySourceOnQueues(t *testing.T) {
 		expect(t, c, []byte("?"), r.far(1))
 		expectError(t, "a second Connect", wait(lib.Connect(request.New, r.far(2))).Err, syscall.EISCONN)
 		expectError(t, "Bind", lib.Bind(request.New, netip.MustParseAddrPort("0.0.0.0:7")), syscall.EISCONN)
+	})
+}
+
+// Without BySource, a session behaves like any connected socket of the queue API.
+func TestConnectedSession(t *testing.T) {
+	eachRig(t, func(r rig) {
+		in := must(r.lib.Intercept(api.UDP, api.InterceptConfig{}))
+		do := func(token api.Token, err error) api.Completion {
+			return must(r.lib.Wait(r.Context(), must(token, err)))
+		}
+		c, other := r.socket(r.udp), r.socket(r.udp)
+		must(c.WriteToUDPAddrPort(nil, r.far(0)))
+		request := do(r.lib.Accept(in))
+		qd := request.New
+		must(0, do(r.lib.Connect(qd, request.From)).Err)
+
+		for range 3 { // the second round finds cached routes
+			must(0, do(r.lib.Push(qd, api.SGAOf([]byte("peer")))).Err)
+			must(0, do(r.lib.PushTo(qd, api.SGAOf([]byte("other")), r.addressOf(other))).Err)
+			expect(r.T, c, []byte("peer"), r.far(0))
+			expect(r.T, other, []byte("other"), r.far(0))
+		}
+		must(0, r.lib.Shutdown(qd, api.ShutWrite))
+		expectError(r.T, "after ShutWrite", do(r.lib.Push(qd, api.SGAOf(nil))).Err, syscall.EPIPE)
+	})
+}
+
+// The datagrams of a batch have their own sources, although the host reuses the headers of the last one.
+func TestBatchFromManySources(t *testing.T) {
+	eachRig(t, func(r rig) {
+		in, c := r.intercept("udp", bySource), r.socket(r.udp)
+		must(c.WriteToUDPAddrPort(nil, r.far(0)))
+		session := accept(in)
+		otherPort, ownAddress := netip.AddrPortFrom(r.remote, 9), netip.AddrPortFrom(r.client, 9)
+		sources := []netip.AddrPort{r.far(0), r.far(0), otherPort, otherPort, r.far(1), r.far(0), r.far(0)}
+		for range 2 {
+			var batch []api.Message
+			for _, source := range sources {
+				batch = append(batch, api.Message{Buffers: [][]byte{fmt.Appendf(nil, "%50v", source)}, Addr: source})
+			}
+			must(session.WriteBatch(batch))
+			for range sources { // each source may have another queue of the device
+				if got, from, err := read(c); string(got) != fmt.Sprintf("%50v", from) {
+					r.Fatalf("read %q from %v: %v", got, from, err)
+				}
+			}
+		}
+		// The client drops a datagram from its own address, which must not redirect the next one.
+		must(session.WriteToUDPAddrPort(nil, ownAddress))
+		must(session.WriteToUDPAddrPort([]byte("next"), r.far(2)))
+		for got, from, err := read(c); string(got) != "next" || from != r.far(2); got, from, err = read(c) {
+			must(0, err)
+		}
 	})
 }

@@ -101,7 +101,7 @@ func TestNextHopKeepsItsAddressOnlyWhileInUse(t *testing.T) {
 			c.NeedsResolution = func(*stack.Route) bool { return peer == "10.0.0.4" }
 			key, transit := RouteKey{Local: addr("192.0.2.1"), Remote: addr(peer)}, iplayer.NewTransit(o.st)
 			transit.Attach(1)
-			giveBack := transit.Borrow(1, gv.Address(key.Local))
+			giveBack := transit.BorrowForSending(1, gv.Address(key.Local))
 			c.Send(&key, 7, 9, 0, nil, 0)
 			if neighbors, _ := o.st.Neighbors(1, header.IPv4ProtocolNumber); len(neighbors) != 2 {
 				t.Errorf("the cache has begun to resolve %s", kind)

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"syscall"
 
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
@@ -15,37 +16,68 @@ import (
 	"gvisor.dev/gvisor/pkg/waiter"
 )
 
-// A mirror is the state of a socket that stands for a peer's socket. With BySource, the address of a read
-// is the one to which the peer has sent, and the address of a write is the one from which the peer
-// receives. Otherwise the socket is connected to the peer. Its endpoint only holds the options.
-type mirror struct {
-	*intercept.Mirror
-	s *Socket
+// A session is the state of a socket that stands for a peer's socket. With BySource, the address of
+// a read is the one to which the peer has sent, and the address of a write is the one from which the
+// peer receives. Otherwise the socket is connected to the peer. Its endpoint only holds the options
+// and the pending error.
+type session struct {
+	*intercept.Session
+	s       *Socket
+	expired bool
 
 	// The source address of the last write stays borrowed, so that its route can be cached.
 	route    bridge.RouteKey
 	giveBack func() // nil if route.Local is not borrowed
 }
 
-// BeginMirror makes a new socket the end of an intercepted session that has no endpoint. The socket must
-// not be bound or connected afterwards.
-func (s *Socket) BeginMirror(m *intercept.Mirror) intercept.Receiver {
-	s.session = m.Session
-	s.mirror = &mirror{Mirror: m, s: s}
+// BeginSession makes a new socket the end of an intercepted session. The socket must not be bound or
+// connected afterwards.
+func (s *Socket) BeginSession(in *intercept.Session) intercept.Receiver {
+	s.session = &session{Session: in, s: s}
 	s.maySendFast = s.IsUDP()
-	return s.mirror
+	return s.session
 }
 
-// Mirror returns the argument of BeginMirror, or nil.
-func (s *Socket) Mirror() *intercept.Mirror {
-	if s.mirror == nil {
+// Session returns the argument of BeginSession, or nil.
+func (s *Socket) Session() *intercept.Session {
+	if s.session == nil {
 		return nil
 	}
-	return s.mirror.Mirror
+	return s.session.Session
+}
+
+// SessionExpired tells the socket that its session has closed itself.
+func (s *Socket) SessionExpired() {
+	s.session.endBorrow()
+	s.session.expired = true
+}
+
+// close ends the session. With an api.Linger of zero it refuses the session by an ICMP error, as TCP
+// would send a reset.
+func (m *session) close() {
+	if m.expired {
+		return
+	}
+	m.endBorrow()
+	m.Close()
+	if gv.Linger(m.s.ep) == 0 {
+		m.Refuse()
+	}
+}
+
+// shutdown is Socket.Shutdown, for which gVisor's endpoint would have to be connected.
+func (m *session) shutdown(how api.Shut) error {
+	if m.BySource {
+		return syscall.ENOTCONN
+	}
+	m.s.set.lockQueues()
+	defer m.s.set.unlockQueues()
+	m.s.readClosed = m.s.readClosed || how&api.ShutRead != 0
+	return nil
 }
 
 // countReceived counts a packet that the peer has sent to an address, and returns the addresses of its read.
-func (m *mirror) countReceived(to netip.AddrPort) addresses {
+func (m *session) countReceived(to netip.AddrPort) addresses {
 	if m.s.IsUDP() {
 		m.s.set.udpStats.PacketsReceived.Increment()
 	}
@@ -57,15 +89,19 @@ func (m *mirror) countReceived(to netip.AddrPort) addresses {
 }
 
 // ReceiveBytes implements intercept.Receiver.
-func (m *mirror) ReceiveBytes(to netip.AddrPort, payload []byte) {
-	a := m.countReceived(to)
-	m.s.deliver(&a, to.Port(), payload)
+func (m *session) ReceiveBytes(to netip.AddrPort, payload []byte) {
+	if a := m.countReceived(to); !m.s.readClosed {
+		m.s.deliver(&a, to.Port(), payload)
+	}
 }
 
 // ReceivePacket implements intercept.Receiver. Unlike the fast path, it also runs on a host with foreign
 // goroutines.
-func (m *mirror) ReceivePacket(to netip.AddrPort, head []byte, data stack.PacketData) {
+func (m *session) ReceivePacket(to netip.AddrPort, head []byte, data stack.PacketData) {
 	s, a := m.s, m.countReceived(to)
+	if s.readClosed {
+		return
+	}
 	s.set.lockQueues()
 	if w := s.reserve(); w != nil {
 		w.Write(head)
@@ -78,59 +114,67 @@ func (m *mirror) ReceivePacket(to netip.AddrPort, head []byte, data stack.Packet
 	s.owner.Wake()
 }
 
-// ReceiveError implements intercept.Receiver.
-func (m *mirror) ReceiveError(err syscall.Errno) {
+// ReceiveError implements intercept.Receiver. The next call fails, as on any connected socket.
+func (m *session) ReceiveError(err syscall.Errno) {
 	m.s.ep.SocketOptions().SetLastError(gv.Error(err))
 	listener{m.s}.NotifyEvent(waiter.EventErr)
 }
 
-// prepareSend checks the address of a write, and sets m.route. It returns the source port.
-func (m *mirror) prepareSend(address netip.AddrPort) (port uint16, err error) {
-	ip, port := address.Addr().Unmap().WithZone(""), address.Port()
+// prepareSend checks the address of a write, and sets m.route. It returns the packet's ports.
+func (m *session) prepareSend(address netip.AddrPort) (fromPort, toPort uint16, err error) {
+	address = netip.AddrPortFrom(address.Addr().Unmap().WithZone(""), address.Port())
+	from, to := m.First, m.Peer
 	switch {
-	case m.s.session == nil:
-		return 0, syscall.ENOTCONN // it has ended
-	case !m.BySource && ip.IsValid() && ip != m.Peer.Addr():
-		return 0, syscall.EISCONN
-	case !m.BySource:
-		ip, port = m.First.Addr(), m.First.Port()
-	case !ip.IsValid():
-		return 0, syscall.EDESTADDRREQ
-	case port == 0 && m.s.IsUDP():
-		return 0, syscall.EINVAL
+	case m.expired:
+		return 0, 0, syscall.ENOTCONN
+	case m.s.writeClosed:
+		return 0, 0, syscall.EPIPE
+	case !address.IsValid() && m.BySource:
+		return 0, 0, syscall.EDESTADDRREQ
+	case !address.IsValid():
+	case address.Port() == 0 && m.s.IsUDP():
+		return 0, 0, syscall.EINVAL
+	case m.BySource:
+		from = address
+	case m.s.IsUDP():
+		to = address // it overrides the peer, as on any connected socket
+	case address.Addr() != m.Peer.Addr():
+		return 0, 0, syscall.EISCONN
 	}
-	if m.giveBack == nil || m.route.Local != ip {
+	if m.giveBack == nil || m.route.Local != from.Addr() || m.route.Remote != to.Addr() {
 		m.endBorrow()
-		m.route = bridge.RouteKey{NIC: m.NIC(), Local: ip, Remote: m.Peer.Addr()}
-		m.giveBack, err = m.Borrow(ip)
+		m.route = bridge.RouteKey{NIC: m.NIC, Local: from.Addr(), Remote: to.Addr()}
+		m.giveBack, err = m.Borrow(from.Addr(), to.Addr())
 	}
-	return port, err
+	return from.Port(), to.Port(), err
 }
 
 // endBorrow returns the borrowed address, and drops the cached route that would keep it.
-func (m *mirror) endBorrow() {
+func (m *session) endBorrow() {
 	if m.giveBack != nil {
+		m.s.forgetLastSend()
 		m.s.set.routes.Forget(m.route)
 		m.giveBack()
 		m.giveBack = nil
 	}
 }
 
-// sendFast is the part of Socket.SendFast that copies a datagram of n bytes into a frame.
-func (m *mirror) sendFast(bufs [][]byte, n int, address netip.AddrPort) (sent bool) {
+// sendByKey is Socket.sendByKey for a session.
+func (m *session) sendByKey(bufs [][]byte, n int, address netip.AddrPort, from netip.Addr) bool {
 	t := m.s.set
 	m.s.forgetLastSend()
-	port, err := m.prepareSend(address)
-	if err != nil || m.s.hasError() || t.ip.PathMTU(t.st, m.Peer.Addr()) != 0 {
+	fromPort, toPort, err := m.prepareSend(address)
+	if err != nil || t.ip.PathMTU(t.st, m.route.Remote) != 0 || !t.routes.Send(&m.route, fromPort, toPort, m.s.tos, bufs, n) {
 		return false
 	}
-	return t.routes.Send(&m.route, port, m.Peer.Port(), m.s.tos, bufs, n)
+	t.lastSend = lastSend{socket: m.s, to: address, from: from, remote: m.route.Remote}
+	return true
 }
 
 // send sends a datagram or an echo reply through gVisor's IP layer.
-func (m *mirror) send(payload opbuf.Source, address netip.AddrPort) error {
+func (m *session) send(payload opbuf.Source, address netip.AddrPort) error {
 	s, n := m.s, payload.Len()
-	port, err := m.prepareSend(address)
+	fromPort, toPort, err := m.prepareSend(address)
 	if err == nil {
 		err = gv.Errno(s.ep.LastError())
 	}
@@ -147,8 +191,8 @@ func (m *mirror) send(payload opbuf.Source, address netip.AddrPort) error {
 	}
 	var pkt *stack.PacketBuffer
 	if s.IsUDP() {
-		pkt = newDatagram(r, port, m.Peer.Port(), payload)
-	} else if pkt, err = newEchoReply(r, m.Peer.Port(), payload); err != nil {
+		pkt = newDatagram(r, fromPort, toPort, payload)
+	} else if pkt, err = newEchoReply(r, toPort, payload); err != nil {
 		return err
 	}
 	s.allowFragments(n)

@@ -10,24 +10,24 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// LocalPorts holds the ports of api.InterceptConfig.LocalPorts, for all cores of a host. The zero value is
-// empty. It is safe for concurrent use.
+// LocalPorts holds the ports of api.InterceptConfig.LocalPorts, for all cores of a host. The zero
+// value is empty. It is safe for concurrent use.
 type LocalPorts struct {
-	lists [2][2]atomic.Pointer[[]uint16]
+	udp, tcp struct{ v4, v6 atomic.Pointer[[]uint16] }
 }
 
 func (p *LocalPorts) list(transport tcpip.TransportProtocolNumber, network tcpip.NetworkProtocolNumber) *atomic.Pointer[[]uint16] {
-	lists := &p.lists[0]
+	lists := &p.udp
 	if transport == header.TCPProtocolNumber {
-		lists = &p.lists[1]
+		lists = &p.tcp
 	}
 	if network == header.IPv6ProtocolNumber {
-		return &lists[1]
+		return &lists.v6
 	}
-	return &lists[0]
+	return &lists.v4
 }
 
-// Set replaces the ports of TCP or UDP in one IP version.
+// Set replaces the ports of TCP or UDP in one IP version. It ignores ICMP.
 func (p *LocalPorts) Set(transport tcpip.TransportProtocolNumber, network tcpip.NetworkProtocolNumber, ports []uint16) {
 	if !IsICMP(transport) {
 		p.list(transport, network).Store(&ports)
