@@ -3,6 +3,7 @@ package examples_test
 import (
 	"fmt"
 	"log"
+	"net"
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail"
@@ -27,19 +28,26 @@ func Example_answerDNS() {
 	defer machine.Close()
 
 	n := proxy.Net()
-	in, err := n.Intercept("udp", api.InterceptConfig{BySource: true, LocalPorts: []uint16{53}})
-	check(err)
+	config := api.InterceptConfig{BySource: true, LocalPorts: []uint16{53}}
 	queries, err := n.ListenPacket("udp", ":53")
+	check(err)
+	go serveDNS(queries) // with miekg/dns: dns.ActivateAndServe(nil, queries, handler)
+	in, err := n.Intercept("udp", config)
 	check(err)
 	defer in.Close()
 
 	c, _ := machine.Net().Dial("udp", "203.0.113.53:53")
 	c.Write([]byte("query"))
 	buf := make([]byte, 100)
-	size, client, _ := queries.ReadFrom(buf)
-	queries.WriteTo(fmt.Appendf(nil, "response to %s", buf[:size]), client)
-
-	size, err = c.Read(buf)
+	size, err := c.Read(buf)
 	fmt.Println(string(buf[:size]), err)
 	// Output: response to query <nil>
+}
+
+// serveDNS stands for a DNS library.
+func serveDNS(c net.PacketConn) {
+	buf := make([]byte, 1500)
+	for n, client, err := c.ReadFrom(buf); err == nil; n, client, err = c.ReadFrom(buf) {
+		c.WriteTo(fmt.Appendf(nil, "response to %s", buf[:n]), client)
+	}
 }

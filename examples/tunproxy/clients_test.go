@@ -10,6 +10,7 @@ import (
 	"net"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -29,32 +30,42 @@ func TestLinuxClients(t *testing.T) {
 	for _, flag := range []string{"--tcp=ringtail", "--tcp=gvisor", "--cores=2"} {
 		t.Run(flag, func(t *testing.T) {
 			t.Parallel()
-			machine, servers := startProxy(t, binary, flag)
+			lab, machine, servers, stop := startProxy(t, binary, flag)
 			for _, hosts := range [][2]string{{"203.0.113.1", "203.0.113.2"}, {"2001:db8::1", "2001:db8::2"}} {
 				testTCP(t, machine, servers, hosts[0])
 				testFullCone(t, machine, servers, hosts)
+				testClosedUDPPort(t, machine, hosts[0])
 				machine.Ping(2, hosts[0])
 				machine.Ping(2, "-s", "3000", hosts[0])
 			}
+			for _, host := range []string{"203.0.113.1", "2001:db8::1"} {
+				testNewWayOut(t, lab, machine, servers, host)
+			}
+			testStop(t, machine, servers, stop)
 		})
 	}
 }
 
-func startProxy(t *testing.T, binary, flag string) (machine, servers *netlab.Namespace) {
-	lab := netlab.New(t)
-	machine, servers = lab.Namespace("machine"), lab.Namespace("servers")
+// connect creates the machine's way out.
+func connect(lab *netlab.Lab, machine, servers *netlab.Namespace) {
 	lab.Veth(netlab.Port{NS: machine, Name: "eth0", Addrs: []string{"10.0.0.2/24", "fd00::2/64"}},
-		netlab.Port{NS: servers, Name: "eth0", Addrs: []string{
-			"10.0.0.1/24", "203.0.113.1/32", "203.0.113.2/32", "fd00::1/64", "2001:db8::1/128", "2001:db8::2/128",
-		}})
+		netlab.Port{NS: servers, Name: "eth0", Addrs: []string{"10.0.0.1/24", "fd00::1/64"}})
 	machine.Run("sh", "-ec", `
-		echo 0 0 >/proc/sys/net/ipv4/ping_group_range
 		for i in all default eth0; do echo 0 >/proc/sys/net/ipv4/conf/$i/rp_filter; done
 		ip route add default via 10.0.0.1
 		ip route add default via fd00::1`)
+}
+
+func startProxy(t *testing.T, binary, flag string) (lab *netlab.Lab, machine, servers *netlab.Namespace, stop func() error) {
+	lab = netlab.New(t)
+	machine, servers = lab.Namespace("machine"), lab.Namespace("servers")
+	servers.Run("sh", "-ec", `
+		for a in 203.0.113.1 203.0.113.2 2001:db8::1 2001:db8::2; do ip address add $a dev lo; done`)
+	machine.Run("sh", "-ec", "echo 0 0 >/proc/sys/net/ipv4/ping_group_range")
+	connect(lab, machine, servers)
 
 	proxy := machine.Command(binary, flag, "--hal", "tun:rt0?host=198.18.0.1/30&host=fd18::1/126", "--via", "eth0")
-	proxy.Cancel = func() error { return proxy.Process.Signal(syscall.SIGTERM) }
+	proxy.Cancel = sync.OnceValue(func() error { return proxy.Process.Signal(syscall.SIGTERM) }) // a second one kills
 	proxy.Stderr = t.Output()
 	out, err := proxy.StdoutPipe()
 	check(t, err)
@@ -68,7 +79,7 @@ func startProxy(t *testing.T, binary, flag string) (machine, servers *netlab.Nam
 	check(t, err)
 	machine.Run("sh", "-ec", "for half in 0.0.0.0/1 128.0.0.0/1 ::/1 8000::/1; do ip route add $half dev rt0; done")
 	machine.WaitForIPv6()
-	return machine, servers
+	return lab, machine, servers, proxy.Cancel
 }
 
 // testTCP uploads, closes one direction, and reads the echo. The servers have no route to the TUN's
@@ -120,6 +131,60 @@ func testFullCone(t *testing.T, machine, servers *netlab.Namespace, hosts [2]str
 		}
 		if from := pass(client, stranger.LocalAddr(), stranger, size); from.String() != outside.String() {
 			t.Errorf("one server sees the client at %v, and another at %v", outside, from)
+		}
+	}
+}
+
+// testClosedUDPPort expects the error that a client would get without a proxy.
+func testClosedUDPPort(t *testing.T, machine *netlab.Namespace, host string) {
+	c := socketIn(t, machine, func() (net.Conn, error) { return net.Dial("udp", net.JoinHostPort(host, "9")) })
+	c.SetDeadline(time.Now().Add(testenv.Patience))
+	_, err := c.Write(nil)
+	check(t, err)
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNREFUSED) {
+		t.Errorf("a read from a closed port of %s returns %v", host, err)
+	}
+}
+
+// testNewWayOut replaces the interface to which the proxy's socket is bound, while a client keeps sending.
+func testNewWayOut(t *testing.T, lab *netlab.Lab, machine, servers *netlab.Namespace, host string) {
+	client := socketIn(t, machine, func() (net.PacketConn, error) { return net.ListenPacket("udp", "") })
+	server := socketIn(t, servers, func() (net.PacketConn, error) { return net.ListenPacket("udp", net.JoinHostPort(host, "0")) })
+	sendUntilReceived := func(text string) {
+		got := make([]byte, 100)
+		for start, n := time.Now(), 0; string(got[:n]) != text; n, _, _ = server.ReadFrom(got) {
+			if time.Since(start) > testenv.Patience {
+				t.Fatalf("%s receives nothing %s", host, text)
+			}
+			client.WriteTo([]byte(text), server.LocalAddr())
+			server.SetDeadline(time.Now().Add(50 * time.Millisecond))
+		}
+	}
+	sendUntilReceived("over the first interface")
+	machine.Run("ip", "link", "delete", "eth0")
+	connect(lab, machine, servers)
+	sendUntilReceived("over the second interface")
+}
+
+// testStop stops the proxy in the middle of a stream, whose ends must not take it for complete.
+func testStop(t *testing.T, machine, servers *netlab.Namespace, stop func() error) {
+	ln := socketIn(t, servers, func() (net.Listener, error) { return net.Listen("tcp", "203.0.113.1:80") })
+	client := socketIn(t, machine, func() (net.Conn, error) { return net.DialTimeout("tcp", ln.Addr().String(), testenv.Patience) })
+	server := socketIn(t, servers, ln.Accept)
+	ends := []net.Conn{client, server}
+	for _, c := range ends {
+		c.SetDeadline(time.Now().Add(testenv.Patience))
+		_, err := io.WriteString(c, "a part")
+		check(t, err)
+	}
+	for _, c := range ends {
+		_, err := io.ReadFull(c, make([]byte, len("a part")))
+		check(t, err)
+	}
+	check(t, stop())
+	for _, c := range ends {
+		if _, err := io.ReadAll(c); !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("the stream of %v ends with the error %v", c.LocalAddr(), err)
 		}
 	}
 }
