@@ -5,14 +5,6 @@ import (
 	"testing"
 )
 
-func TestShellWord(t *testing.T) {
-	for word, want := range map[string]string{"-a=10.0.0.1:7": "-a=10.0.0.1:7", "-a=it's $5": `'-a=it'\''s $5'`} {
-		if got := shellWord(word); got != want {
-			t.Errorf("%s, want %s", got, want)
-		}
-	}
-}
-
 // A shell reads the printed command as it is meant, whatever the names of the test and the file.
 func TestCommand(t *testing.T) {
 	t.Run("it's", func(t *testing.T) {

@@ -1,0 +1,17 @@
+package testcmd
+
+import "testing"
+
+func TestShellWord(t *testing.T) {
+	for word, want := range map[string]string{"-a=10.0.0.1:7": "-a=10.0.0.1:7", "-a=it's $5": `'-a=it'\''s $5'`} {
+		if got := shellWord(word); got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
+func TestPattern(t *testing.T) {
+	if got, want := Pattern("TestA/1+1/seed=1"), `^TestA$/^1\+1$/^seed=1$`; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
