@@ -26,7 +26,8 @@ import (
 // A datagram that can't be written is dropped, and counted in n, which may be nil. If the error says
 // that there is no route, or is [os.ErrPermission], an intercepted client also gets the ICMP error
 // of [api.PendingConn.Refuse], and keeps its socket. On Linux, it gets that too if a server refuses
-// a datagram of a [*net.UDPConn], on which JoinPackets sets IP_RECVERR.
+// a datagram of a [*net.UDPConn], on which JoinPackets sets IP_RECVERR and UDP_GRO. Such a target
+// also gets QUIC's batches as whole GSO packets, which is about twice as fast as a wrapped one.
 //
 // JoinPackets closes both sockets and returns when ctx is done, when a read fails, or when a write
 // shows that target is closed or has lost its interface. The client's next datagram is then a new
@@ -52,7 +53,7 @@ func JoinPackets(ctx context.Context, client, target net.PacketConn, n *Counters
 	refuse := refuserOf(client)
 	near, far := packetSocketOf(client), packetSocketOf(target)
 	if c, ok := target.(*net.UDPConn); ok {
-		far = withRefusals(c, refuse)
+		far = machineTarget(c, refuse)
 	}
 	var down sync.WaitGroup
 	down.Go(func() { end(copyPackets(near, far, &n.ToClient, &n.Dropped, refuseNothing)) })
@@ -64,41 +65,61 @@ func JoinPackets(ctx context.Context, client, target net.PacketConn, n *Counters
 // A packetSocket is one side of JoinPackets.
 type packetSocket struct {
 	read  func(packetFunc) error // as readPackets
-	write func([]byte, netip.AddrPort) (int, error)
+	write func([]byte, netip.AddrPort) error
+
+	// writeRun writes the first datagrams of a run in one call, and returns their length. It leaves
+	// errors to write, so it may return 0.
+	writeRun func(run) int
 }
 
-func packetSocketOf(c net.PacketConn) (s packetSocket) {
-	s.read = func(f packetFunc) error { return readPackets(c, f) }
+func packetSocketOf(c net.PacketConn) packetSocket {
+	s := packetSocket{
+		read:     func(f packetFunc) error { return readPackets(c, f) },
+		write:    func(b []byte, a netip.AddrPort) error { return errorOf(c.WriteTo(b, net.UDPAddrFromAddrPort(a))) },
+		writeRun: func(run) int { return 0 },
+	}
 	switch c := c.(type) { // not by an interface: a type that embeds one of these may have its own WriteTo
 	case *api.PacketConn:
-		s.write = c.WriteToUDPAddrPort
+		s.write = func(b []byte, a netip.AddrPort) error { return errorOf(c.WriteToUDPAddrPort(b, a)) }
+		s.writeRun = func(r run) int { return writeHostRun(c, r) }
 	case *net.UDPConn:
-		s.write = c.WriteToUDPAddrPort
-	default:
-		s.write = func(b []byte, a netip.AddrPort) (int, error) { return c.WriteTo(b, net.UDPAddrFromAddrPort(a)) }
+		s.write = func(b []byte, a netip.AddrPort) error { return errorOf(c.WriteToUDPAddrPort(b, a)) }
 	}
 	return s
 }
 
+// errorOf drops the result of a write, in which a proxy protocol may count its own header.
+func errorOf(_ int, err error) error { return err }
+
 // copyPackets copies one direction until a socket fails. It calls refuse for each datagram that has
 // no route.
 func copyPackets(to, from packetSocket, count, dropped *atomic.Uint64, refuse refuser) error {
-	return from.read(func(b []byte, a netip.AddrPort) error {
-		if !a.IsValid() {
+	return from.read(func(r run) error {
+		if !r.addr.IsValid() {
 			dropped.Add(1)
 			return nil
 		}
-		_, err := to.write(b, netip.AddrPortFrom(a.Addr().Unmap(), a.Port()))
-		if err == nil {
-			count.Add(uint64(len(b))) // a proxy protocol may count its own header too
-			return nil
+		r.addr = netip.AddrPortFrom(r.addr.Addr().Unmap(), r.addr.Port())
+		if r.hasSeveral() {
+			n := to.writeRun(r)
+			count.Add(uint64(n))
+			if r.data = r.data[n:]; len(r.data) == 0 {
+				return nil
+			}
 		}
-		dropped.Add(1)
-		if isDead(err) {
-			return err
-		}
-		if isUnroutable(err) {
-			refuse(b, a)
+		for b := range r.datagrams() {
+			err := to.write(b, r.addr)
+			if err == nil {
+				count.Add(uint64(len(b)))
+				continue
+			}
+			dropped.Add(1)
+			if isDead(err) {
+				return err
+			}
+			if isUnroutable(err) {
+				refuse(b, r.addr)
+			}
 		}
 		return nil
 	})

@@ -173,7 +173,8 @@ func (ms *mappings) send(m *mapping, p *peer) error {
 
 // receive passes the datagrams that arrive at a mapping to its guest, until the mapping is closed.
 func (ms *mappings) receive(ctx context.Context, running *sync.WaitGroup, policy policy, in *api.Interceptor, m *mapping) {
-	m.socket.readEach(func(b []byte, from netip.AddrPort) error {
+	m.socket.readEach(func(r run) error {
+		b, from := r.data, r.addr // one datagram, since the socket lacks UDP_GRO
 		p := ms.peerAt(m, from)
 		if p == nil {
 			if p = ms.admit(ctx, policy, in, m, from); p == nil {

@@ -11,21 +11,21 @@ import (
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
 )
 
-// A packetFunc handles a datagram, which it must not keep. from is invalid if the socket has returned no IP address.
-type packetFunc func(b []byte, from netip.AddrPort) error
+// A packetFunc handles a run, whose data it must not keep.
+type packetFunc func(run) error
 
-// readPackets calls f with each datagram, until a read or f fails.
+// readPackets calls f with each run, until a read or f fails.
 func readPackets(from net.PacketConn, f packetFunc) error {
 	switch c := from.(type) { // not by an interface: a type that embeds one of these may have its own ReadFrom
 	case *api.PacketConn:
-		return readHostPackets(c, f)
+		return readHostPackets(c, func(first run) error { return passQueued(c, first, f) })
 	case *net.UDPConn:
 		return readMachinePackets(c, f)
 	}
 	return readAnyPackets(from, f)
 }
 
-// readHostPackets is readPackets for a socket of a host. It holds no buffer while it waits.
+// readHostPackets calls f with each datagram of a host's socket. It holds no buffer while it waits.
 func readHostPackets(c *api.PacketConn, f packetFunc) error {
 	for memory := new(api.SGA); ; {
 		r, err := friend.Of(c).Receive(direct.Read{}, memory)
@@ -33,7 +33,7 @@ func readHostPackets(c *api.PacketConn, f packetFunc) error {
 			continue
 		}
 		if err == nil {
-			err = f(r.Data, r.From)
+			err = f(runOfOne(r.Data, r.From))
 			memory.Free()
 		}
 		if err != nil {
@@ -59,7 +59,7 @@ func readAnyPackets(c net.PacketConn, f packetFunc) error {
 		default:
 			from, _ = netip.ParseAddrPort(a.String())
 		}
-		if err := f(b[:n], from); err != nil {
+		if err := f(runOfOne(b[:n], from)); err != nil {
 			return err
 		}
 	}

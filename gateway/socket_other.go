@@ -13,6 +13,6 @@ func shortenFinWait(net.Conn) {}
 
 func withLocalAddrs(pc net.PacketConn) net.PacketConn { return pc }
 
-func withRefusals(c *net.UDPConn, _ refuser) packetSocket {
+func machineTarget(c *net.UDPConn, _ refuser) packetSocket {
 	return packetSocketOf(c)
 }

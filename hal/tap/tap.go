@@ -62,7 +62,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/speckey"
-	"github.com/ringtail-net/ringtail/hal/internal/udpgso"
+	"github.com/ringtail-net/ringtail/internal/base/udpgso"
 )
 
 // Limits of the kernel: the range of MTUs of a TAP (RFC 791 requires 68; the maximum is 65535

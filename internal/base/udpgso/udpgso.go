@@ -1,5 +1,5 @@
-// Package udpgso decides whether a device may pass UDP GSO packets to Linux. The drivers afxdp,
-// packet, tap, tun and wgquick share it, so that a program's datagrams are equally safe on each.
+// Package udpgso decides whether UDP GSO packets may be passed to Linux. The drivers and package
+// gateway share it, so that a program's datagrams are equally safe on each path.
 //
 // UDP GSO is on wherever the kernel supports it, except on Linux 7.0. With some NICs, that kernel
 // corrupts a GSO packet whose datagrams all have the same length, which is the only kind that a
