@@ -42,7 +42,7 @@ const (
 //
 // If the device takes the packet ([hal.Offload.Carries]), Next writes one packet with the same bytes
 // and metadata. If the device only finishes checksums, Next writes segments with NeedsCsum. Otherwise
-// it writes complete packets.
+// it writes complete packets. So it does for a GSO packet in a UDP tunnel, whatever the device takes.
 //
 // A GSO packet must have NeedsCsum, a GSO size, and headers that agree with each other, with the
 // length of the packet and with HdrLen (0 means unknown, and is filled in). Otherwise Reset returns
@@ -59,7 +59,17 @@ func (c *Cutter) Reset(packet [][]byte, m hal.Meta, offloads hal.Offload) error 
 	todo := jobCopy
 	switch {
 	case m.GSO != hal.GSONone:
-		h, err := parseGSOHeaders(packet[0], size, m)
+		h, err := Parse(packet[0])
+		if err != nil {
+			return err
+		}
+		c.seg.isTunnel = h.Proto == iphdr.UDP && !h.Fragment && int(m.CsumStart) > h.Payload
+		if c.seg.isTunnel {
+			c.seg.outer, offloads = h, 0
+			h, err = parseInner(packet[0], size, &c.seg.outer, m)
+		} else {
+			err = h.checkGSOHeaders(packet[0], size, m)
+		}
 		if err != nil {
 			return err
 		}
@@ -124,6 +134,9 @@ func (c *Cutter) Next(dst []hal.Frame) {
 			c.move(&to, n, &s)
 		}
 		g.finish(dst[0].Data, n, s, c.left == 0)
+		if g.isTunnel {
+			g.finishOuter(dst)
+		}
 	}
 	dst[0].Meta = meta
 	if c.left == 0 {
@@ -173,13 +186,8 @@ func Frames(chain []hal.Frame, buf [][]byte) [][]byte {
 	return buf
 }
 
-// parseGSOHeaders parses the headers of a GSO packet of size bytes and checks them against its
-// metadata.
-func parseGSOHeaders(first []byte, size int, m hal.Meta) (Headers, error) {
-	h, err := Parse(first)
-	if err != nil {
-		return h, err
-	}
+// checkGSOHeaders checks the headers of a GSO packet of size bytes against its metadata.
+func (h *Headers) checkGSOHeaders(first []byte, size int, m hal.Meta) error {
 	version, proto, field := h.Version, uint8(iphdr.TCP), uint16(tcpCsum)
 	switch m.GSO {
 	case hal.GSOTCP4:
@@ -189,23 +197,28 @@ func parseGSOHeaders(first []byte, size int, m hal.Meta) (Headers, error) {
 	case hal.GSOUDP:
 		proto, field = iphdr.UDP, udpCsum
 	default:
-		return h, errGSOType
+		return errGSOType
 	}
 	switch {
 	case h.Version == 0 || h.Version != version || h.Proto != proto || h.Fragment:
-		return h, errGSOType
+		return errGSOType
 	case m.GSOSize == 0:
-		return h, errGSOSize
+		return errGSOSize
 	case !m.NeedsCsum || int(m.CsumStart) != h.L4 || m.CsumOffset != field:
-		return h, errGSOCsum
+		return errGSOCsum
 	case m.HdrLen != 0 && int(m.HdrLen) != h.Payload:
-		return h, errGSOHdrLen
+		return errGSOHdrLen
 	case h.Payload > hal.Contiguous:
-		return h, errGSOHeaders
-	case size != h.Total, proto == iphdr.UDP && h.L4+int(binary.BigEndian.Uint16(first[h.L4+4:])) != size:
-		return h, errGSOLength
+		return errGSOHeaders
+	case !h.isWhole(first, size):
+		return errGSOLength
 	case h.TCPFlags&tcpSYN != 0 && size-h.Payload > int(m.GSOSize):
-		return h, errGSOSyn // a SYN uses a sequence number, so those of the other segments would be wrong
+		return errGSOSyn // a SYN uses a sequence number, so those of the other segments would be wrong
 	}
-	return h, nil
+	return nil
+}
+
+// isWhole reports whether the lengths in the headers are those of a packet of size bytes.
+func (h *Headers) isWhole(first []byte, size int) bool {
+	return size == h.Total && (h.Proto != iphdr.UDP || h.L4+int(binary.BigEndian.Uint16(first[h.L4+4:])) == size)
 }

@@ -36,6 +36,8 @@ func FuzzCutterHostile(f *testing.F) {
 		if p.proto == iphdr.TCP || p.proto == iphdr.UDP {
 			b, m := p.gsoPacket(100)
 			f.Add(b, uint8(m.GSO), m.GSOSize, m.CsumStart, m.CsumOffset, m.HdrLen, uint8(0), []byte{3})
+			b, m = tunnel{hasChecksum: true}.gsoPacket(&p, 100)
+			f.Add(b, uint8(m.GSO), m.GSOSize, m.CsumStart, m.CsumOffset, m.HdrLen, uint8(0), []byte{3})
 		}
 	}
 	f.Fuzz(func(t *testing.T, b []byte, gso uint8, gsoSize, start, offset, hdrLen uint16, can uint8, cuts []byte) {
@@ -50,12 +52,16 @@ func FuzzCutterHostile(f *testing.F) {
 			h.addPseudo(&s, b, len(b)-h.L4)
 			binary.BigEndian.PutUint16(b[h.L4+int(offset):], s.Fold())
 		}
+		hasNoChecksum := h.Proto == iphdr.UDP && h.L4+udpLen <= len(b) && binary.BigEndian.Uint16(b[h.L4+udpCsum:]) == 0
 		var c Cutter
 		if c.Reset(pieces(b, first, cuts), m, hal.Offload(can)&allOffloads) != nil {
 			if c.More() {
 				t.Fatalf("a packet after an error")
 			}
 			return
+		}
+		if m.GSO != hal.GSONone && c.seg.isTunnel {
+			h.Payload = c.seg.headLen
 		}
 		payload := 0
 		for _, fs := range drain(t, &c, cuts) {
@@ -69,7 +75,7 @@ func FuzzCutterHostile(f *testing.F) {
 			if err := Complete(fs); err != nil {
 				t.Fatal(err)
 			}
-			if v := Verify(fs); v != Valid && !(h.routed && v == Unchecked) {
+			if v := Verify(fs); v != Valid && !(h.routed && v == Unchecked) && !(c.seg.isTunnel && hasNoChecksum) {
 				t.Fatalf("%v: %x", v, join(fs))
 			}
 		}

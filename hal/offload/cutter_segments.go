@@ -35,9 +35,12 @@ type segments struct {
 	id    uint16 // of IPv4
 	seq   uint32
 	flags uint8
+
+	isTunnel bool    // the fields above describe the packet in a datagram
+	outer    Headers // of that datagram
 }
 
-// reset makes the template for a GSO packet that parseGSOHeaders has accepted.
+// reset makes the template for a GSO packet that checkGSOHeaders has accepted.
 func (g *segments) reset(first []byte, h Headers, m hal.Meta, offloads hal.Offload) {
 	g.headLen, g.l3, g.l4 = h.Payload, h.L3, h.L4
 	g.version, g.udp, g.size = h.Version, h.Proto == iphdr.UDP, int(m.GSOSize)
