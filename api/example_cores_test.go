@@ -10,8 +10,8 @@ import (
 	"github.com/ringtail-net/ringtail"
 )
 
-// A proxy on the net API is fastest if each core has its own listener, and dials for its own clients.
-func ExampleLibOS_PerCore() {
+// A reverse proxy on several cores is fastest if it dials on the core of each client.
+func ExampleNet_Near() {
 	host, err := ringtail.Open(ringtail.Config{
 		HAL:   "loopback:cores",
 		Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")},
@@ -21,33 +21,26 @@ func ExampleLibOS_PerCore() {
 		log.Fatal(err)
 	}
 	defer host.Close()
-	lib := host.LibOS()
-	serve := func(ln net.Listener, dial func(network, address string) (net.Conn, error)) {
-		for {
-			conn, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			go func() {
-				defer conn.Close()
-				backend, err := dial("tcp", "10.0.0.2:8080")
-				if err != nil {
-					log.Print(err)
-					return
-				}
-				defer backend.Close()
-				io.Copy(conn, backend)
-			}()
-		}
+	n := host.Net()
+	ln, err := n.Listen("tcp", ":80")
+	if err != nil {
+		log.Fatal(err)
 	}
-
-	for _, core := range lib.PerCore() {
-		ln, err := core.Net().Listen("tcp", ":80")
+	relay := func(client net.Conn) {
+		defer client.Close()
+		backend, err := n.Near(client).Dial("tcp", "10.0.0.2:8080")
 		if err != nil {
-			log.Fatal(err)
+			log.Print(err)
+			return
 		}
-		go serve(ln, core.Net().Dial)
+		defer backend.Close()
+		io.Copy(client, backend)
 	}
+	go func() {
+		for client, err := ln.Accept(); err == nil; client, err = ln.Accept() {
+			go relay(client)
+		}
+	}()
 
 	// Another host is both the client and the backend.
 	client, err := ringtail.Open(ringtail.Config{
