@@ -7,6 +7,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/stack/internal/tcpconn"
 	"gvisor.dev/gvisor/pkg/tcpip/transport/tcp"
 )
@@ -257,5 +258,47 @@ func TestLoneFrameAddsToAFilledRead(t *testing.T) {
 	r.server.set.CompleteReads(1)
 	if got := read.Bufs[0][:read.N]; string(got) != "firstnext" {
 		t.Errorf("the read has %q", got)
+	}
+}
+
+// A relay takes the bytes while it has room, and records the size of a read that completes.
+type relay struct {
+	direct.Reader
+	room, forwarded, filled int
+}
+
+func (*relay) Alloc(int) []byte { return make([]byte, 100) }
+func (r *relay) Filled(n int)   { r.filled = n }
+
+func (r *relay) Forward(n int) bool {
+	if r.forwarded+n > r.room {
+		return false
+	}
+	r.forwarded += n
+	return true
+}
+
+func TestRelayForwardsWithinTheTurn(t *testing.T) {
+	for name, test := range map[string]struct {
+		relays            bool
+		sizes             []int
+		forwarded, filled int
+	}{
+		"the read keeps waiting":    {true, []int{10, 20, 30}, 60, 0},
+		"until the relay declines":  {true, []int{100, 100, 70}, 200, 70},
+		"or more bytes follow":      {true, []int{10, 101}, 10, 100},
+		"other devices don't relay": {false, []int{10}, 0, 10},
+	} {
+		r := newRig(t, plenty)
+		r.server.set.relays = test.relays
+		client, server := r.connect()
+		read := &relay{Reader: newRead(1), room: 250}
+		server.BeginRead(read)
+		for _, n := range test.sizes {
+			r.send(client, n)
+		}
+		if read.forwarded != test.forwarded || read.filled != test.filled {
+			t.Errorf("%s: %d bytes were forwarded, and the read has %d", name, read.forwarded, read.filled)
+		}
 	}
 }
