@@ -6,6 +6,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 	"gvisor.dev/gvisor/pkg/tcpip/seqnum"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -44,12 +45,12 @@ func (f *ackFilter) supersedes(next []hal.Frame, chain []hal.Frame, h *offload.H
 		return false
 	}
 	last := *f
-	*f = ackFilter{endpointIDOf(h), a.AckNumber()}
+	*f = ackFilter{gv.ReceivedID(h), a.AckNumber()}
 	if *f != last {
 		return false // the first ACK with this acknowledgement number is always delivered
 	}
 	n, err := offload.Parse(next[0].Data)
-	if err != nil || !isPureACK(&n) || n.Payload > len(next[0].Data) || endpointIDOf(&n) != f.id {
+	if err != nil || !isPureACK(&n) || n.Payload > len(next[0].Data) || gv.ReceivedID(&n) != f.id {
 		return false
 	}
 	sameLinkHeader := bytes.Equal(next[0].Data[:n.L3], chain[0].Data[:h.L3])

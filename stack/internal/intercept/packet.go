@@ -12,36 +12,27 @@ import (
 
 // idOf returns the addresses of a packet that a peer has sent, as its receiver sees them.
 func idOf(source, destination netip.AddrPort) stack.TransportEndpointID {
-	return stack.TransportEndpointID{
-		LocalAddress: gv.Address(destination.Addr()), LocalPort: destination.Port(),
-		RemoteAddress: gv.Address(source.Addr()), RemotePort: source.Port(),
-	}
-}
-
-func sourceOf(id stack.TransportEndpointID) netip.AddrPort {
-	return netip.AddrPortFrom(gv.ExactIP(id.RemoteAddress), id.RemotePort)
-}
-
-func destinationOf(id stack.TransportEndpointID) netip.AddrPort {
-	return netip.AddrPortFrom(gv.ExactIP(id.LocalAddress), id.LocalPort)
+	local := netip.AddrPortFrom(destination.Addr().Unmap(), destination.Port())
+	remote := netip.AddrPortFrom(source.Addr().Unmap(), source.Port())
+	return gv.ID(local, remote)
 }
 
 // sourceOnly removes the destination from the addresses of a received packet.
 func sourceOnly(id stack.TransportEndpointID) stack.TransportEndpointID {
-	return stack.TransportEndpointID{RemoteAddress: id.RemoteAddress, RemotePort: id.RemotePort}
+	return gv.ID(netip.AddrPort{}, gv.Remote(id))
 }
 
 // emptyPacket makes up a received datagram without payload, for an ICMP error to quote. For a ping,
 // the caller replaces the UDP header with an ICMP header, which has the same size.
 func emptyPacket(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, nic tcpip.NICID) *stack.PacketBuffer {
 	u := make(header.UDP, header.UDPMinimumSize)
-	u.Encode(&header.UDPFields{SrcPort: id.RemotePort, DstPort: id.LocalPort, Length: header.UDPMinimumSize})
+	u.Encode(&header.UDPFields{SrcPort: gv.RemotePort(id), DstPort: gv.LocalPort(id), Length: header.UDPMinimumSize})
 	ip := ipHeader(transport, id, uint16(len(u)))
 	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(append(ip, u...))})
 	pkt.NetworkHeader().Consume(len(ip))
 	pkt.TransportHeader().Consume(len(u))
 	pkt.NICID = nic
-	pkt.NetworkProtocolNumber = gv.ProtocolOf(id.LocalAddress)
+	pkt.NetworkProtocolNumber = gv.ProtocolOf(gv.LocalAddress(id))
 	pkt.TransportProtocolNumber = transport
 	pkt.RXChecksumValidated = true
 	return pkt
@@ -50,14 +41,14 @@ func emptyPacket(transport tcpip.TransportProtocolNumber, id stack.TransportEndp
 // ipHeader returns the IP header of a received packet whose payload has size bytes.
 func ipHeader(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, size uint16) []byte {
 	const ttl = 64
-	if gv.ProtocolOf(id.LocalAddress) == header.IPv6ProtocolNumber {
+	if gv.ProtocolOf(gv.LocalAddress(id)) == header.IPv6ProtocolNumber {
 		ip := make(header.IPv6, header.IPv6MinimumSize)
 		ip.Encode(&header.IPv6Fields{
 			PayloadLength:     size,
 			TransportProtocol: transport,
 			HopLimit:          ttl,
-			SrcAddr:           id.RemoteAddress,
-			DstAddr:           id.LocalAddress,
+			SrcAddr:           gv.RemoteAddress(id),
+			DstAddr:           gv.LocalAddress(id),
 		})
 		return ip
 	}
@@ -66,8 +57,8 @@ func ipHeader(transport tcpip.TransportProtocolNumber, id stack.TransportEndpoin
 		TotalLength: header.IPv4MinimumSize + size,
 		Protocol:    uint8(transport),
 		TTL:         ttl,
-		SrcAddr:     id.RemoteAddress,
-		DstAddr:     id.LocalAddress,
+		SrcAddr:     gv.RemoteAddress(id),
+		DstAddr:     gv.LocalAddress(id),
 	})
 	ip.SetChecksum(^ip.CalculateChecksum())
 	return ip

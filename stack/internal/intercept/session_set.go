@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"syscall"
 
+	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/limit"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
@@ -61,7 +62,7 @@ func (set *sessionSet) find(transport tcpip.TransportProtocolNumber, id stack.Tr
 	if len(set.byAddress) == 0 {
 		return nil
 	}
-	return set.get(transport, sourceOf(id), destinationOf(id))
+	return set.get(transport, gv.Remote(id), gv.Local(id))
 }
 
 func (set *sessionSet) get(transport tcpip.TransportProtocolNumber, peer, to netip.AddrPort) *Session {

@@ -42,5 +42,5 @@ func (p *LocalPorts) Has(transport tcpip.TransportProtocolNumber, network tcpip.
 
 // Intercepts reports whether a received packet is in transit, and is not for one of the local ports.
 func (t *Transit) Intercepts(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID) bool {
-	return t.Includes(id.RemoteAddress, id.LocalAddress) && !t.LocalPorts.Has(transport, gv.ProtocolOf(id.LocalAddress), id.LocalPort)
+	return t.Includes(gv.RemoteAddress(id), gv.LocalAddress(id)) && !t.LocalPorts.Has(transport, gv.ProtocolOf(gv.LocalAddress(id)), gv.LocalPort(id))
 }
