@@ -1,6 +1,7 @@
 package gvtcp
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 
@@ -29,6 +30,25 @@ type ProcessorConfig struct {
 // processed inline and the memory of connections can be measured.
 func NewProcessor(st *stack.Stack, cfg ProcessorConfig) (p inline.Processor, meter *inline.Meter, isInline bool) {
 	version, tested := inline.Version()
+	return newProcessor(st, cfg, linked{version, tested, workaround.Missing()})
+}
+
+// linked describes the version of gVisor in this program.
+type linked struct {
+	version string
+	tested  bool
+	missing error // names the private fields that package workaround has not found
+}
+
+func newProcessor(st *stack.Stack, cfg ProcessorConfig, gvisor linked) (inline.Processor, *inline.Meter, bool) {
+	if gvisor.missing != nil && !cfg.Unused {
+		level := slog.LevelWarn
+		if gvisor.tested {
+			level = slog.LevelDebug // it lacks only the fields of bugs that it has fixed
+		}
+		cfg.Log.Log(context.Background(), level, "some workarounds for gVisor's TCP are off, because private fields are missing",
+			"gvisor", gvisor.version, "err", gvisor.missing)
+	}
 	switch {
 	case cfg.Foreign:
 		return inline.Background(), nil, false
@@ -36,9 +56,9 @@ func NewProcessor(st *stack.Stack, cfg ProcessorConfig) (p inline.Processor, met
 		return inline.Stop(st), nil, true
 	case cfg.Barrier:
 		return inline.Barrier(st), nil, false
-	case !tested:
+	case !gvisor.tested:
 		cfg.Log.Warn("this version of gVisor was not tested with inline processing of TCP; gVisor's TCP uses the slower barrier",
-			"gvisor", version, "tested", inline.Tested)
+			"gvisor", gvisor.version, "tested", inline.Tested)
 		return inline.Barrier(st), nil, false
 	}
 	p, err := inline.New(st)
@@ -46,10 +66,7 @@ func NewProcessor(st *stack.Stack, cfg ProcessorConfig) (p inline.Processor, met
 		cfg.Log.Warn("TCP is not processed inline; gVisor's TCP uses the slower barrier", "err", err)
 		return inline.Barrier(st), nil, false
 	}
-	if err := workaround.Supported(); err != nil {
-		cfg.Log.Warn("bugs in this version of gVisor's TCP are not worked around", "err", err)
-	}
-	meter, err = inline.NewMeter()
+	meter, err := inline.NewMeter()
 	if err != nil {
 		cfg.Log.Warn("the memory of connections is estimated", "err", err)
 	}
