@@ -15,7 +15,7 @@ import (
 func TestFieldsExist(t *testing.T) {
 	err := Missing()
 	if version, _ := inline.Version(); version >= "v0.0.0-20261224034646" {
-		err = errors.Join(errSender, errReceiver, errWindow, errTimeWait)
+		err = errors.Join(errSender, errReceiver, errWindow, errProbing, errTimeWait)
 	}
 	if err != nil {
 		t.Error(err)
@@ -28,6 +28,7 @@ func TestMissingFieldStopsOnlyItsUsers(t *testing.T) {
 		"AcksUnsent":   func(ep *tcp.Endpoint) bool { return AcksUnsent(ep, 2) },
 		"ConnectionOf": func(ep *tcp.Endpoint) bool { return ConnectionOf(ep).Next == 1 },
 		"OutOfOrder":   func(ep *tcp.Endpoint) bool { return OutOfOrder(ep) == 1 },
+		"ProbesWindow": ProbesWindow,
 		"TimeWaitOf":   func(ep *tcp.Endpoint) bool { return TimeWaitOf(ep).Next == 1 },
 		"AllowFastRetransmit": func(ep *tcp.Endpoint) bool {
 			AllowFastRetransmit(ep)
@@ -48,6 +49,7 @@ func TestMissingFieldStopsOnlyItsUsers(t *testing.T) {
 		"receiver":      {&errReceiver, []string{"AcceptLastBytes", "ConnectionOf", "OutOfOrder", "TimeWaitOf"}},
 		"window":        {&errWindow, []string{"AcceptLastBytes"}},
 		"windowStart":   {&errStart, []string{"AcceptLastBytes"}},
+		"probing":       {&errProbing, []string{"ProbesWindow"}},
 		"timeWaitTimer": {&errTimeWait, []string{"TimeWaitOf"}},
 	} {
 		before := *c.err
@@ -77,6 +79,6 @@ func newEndpoint(t *testing.T) *tcp.Endpoint {
 	snd, rcv := sender.Of(ep), receiver.Of(ep)
 	snd.SndUna, snd.SndNxt = 1, 1
 	rcv.RcvNxt, rcv.PendingBufUsed, rcv.RcvWndScale = 1, 1, 7
-	*window.Of(ep) = 1
+	*window.Of(ep), *probing.Of(ep) = 1, true
 	return ep
 }
