@@ -24,7 +24,7 @@ func openForHost(s hal.Spec, r cores.Request) (hal.Device, error) {
 		if err != nil {
 			continue
 		}
-		if !r.IsDefault || !c.Steer || dev.(*device).steered {
+		if !r.IsDefault || !c.Steer || dev.(*device).steered > 0 {
 			return dev, nil
 		}
 		// The process may not load the steering program. The user has not asked for cores, so the

@@ -19,12 +19,11 @@ import (
 func openSocketPair(t *testing.T, header int) (dev *device, kernel *os.File) {
 	t.Helper()
 	queue, kernel := netiftest.SocketPair(t)
-	o := &opening{Config: Config{MAC: hal.MAC{2}}, fds: []int{queue}, format: tuntap.Format{Name: "test0", MTU: 1500, Header: header}}
+	f := tuntap.Format{Driver: "tap", Name: "test0", MTU: 1500, Header: header}
 	if header > 0 {
-		o.rxOffloads = hal.Csum | hal.TSO4 | hal.TSO6 | hal.USO
-		o.format.Offloads = o.rxOffloads
+		f.Offloads = hal.Csum | hal.TSO4 | hal.TSO6 | hal.USO
 	}
-	dev = newDevice(o)
+	dev = &device{Device: tuntap.NewDevice([]int{queue}, f, f.Offloads), mac: hal.MAC{2}}
 	t.Cleanup(func() { dev.Close() })
 	return dev, kernel
 }

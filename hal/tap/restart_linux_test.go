@@ -9,11 +9,12 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 )
 
@@ -66,7 +67,7 @@ func prepareDev(kind string) error {
 	if kind == "shut" {
 		mode = 0o600
 	}
-	if err := unix.Mknod(clone, unix.S_IFCHR|mode, int(unix.Mkdev(10, 200))); err != nil {
+	if err := unix.Mknod(netif.TunFile, unix.S_IFCHR|mode, int(unix.Mkdev(10, 200))); err != nil {
 		return err
 	}
 	if err := syscall.Setgid(nobody); err != nil {
@@ -75,17 +76,14 @@ func prepareDev(kind string) error {
 	return syscall.Setuid(nobody)
 }
 
+// creatingAlias marks an interface that is not finished. Later releases must recognise it.
+const creatingAlias = "ringtail: being created"
+
 // createAndDie kills this process after create, before the interface is finished.
 func createAndDie(name string) int {
-	nl, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		fmt.Println(err)
-		return 2
-	}
-	o := opening{Config: Config{Name: name}, nl: nl}
-	if err := errors.Join(o.find(), o.create(), unix.Kill(os.Getpid(), unix.SIGKILL)); err != nil {
-		fmt.Println(err)
-	}
+	fmt.Println(tuntap.Open(tuntap.Config{Name: name, Create: func(name string, manyQueues bool, keep func(string, int) error) error {
+		return errors.Join(create(name, manyQueues, keep), unix.Kill(os.Getpid(), unix.SIGKILL))
+	}}))
 	return 2
 }
 

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 )
 
 // multiplier is 2^32 divided by the golden ratio (Knuth's multiplicative hash).
@@ -12,13 +14,13 @@ const multiplier = 0x9e3779b1
 
 // QueueOf implements [hal.Spreader]. It computes what steeringProgram does.
 func (d *device) QueueOf(src, dst netip.AddrPort) int {
-	if !d.steered {
+	if d.steered == 0 {
 		return -1
 	}
 	h := uint32(src.Port())<<16 | uint32(dst.Port())
 	h = h * multiplier >> 16 // its low bits depend only on the low bits of the ports, and Linux dials from even ones
 	h = h * multiplier >> 16
-	return int(h) % len(d.queues)
+	return int(h) % d.steered
 }
 
 // An instruction is one of eBPF (RFC 9669). Package cilium/ebpf would add megabytes to every program with this driver.
@@ -60,34 +62,29 @@ func steeringProgram() []instruction {
 	return p
 }
 
-// steer attaches the steering program if the config asks for it. If that fails, the device works
-// without the program, and has a warning.
-func (o *opening) steer() error {
-	if o.shared || len(o.fds) == 1 {
+// steer attaches the steering program if it is wanted, and returns a function that detaches it, or nil.
+// If it fails, the device works without the program, and has a warning.
+func (d *device) steer(a tuntap.Attached, isWanted bool) (undo func()) {
+	if a.Shared || len(a.FDs) == 1 {
 		return nil // a program would also steer the packets of other processes' queues
 	}
-	if !o.Steer {
-		o.detachSteering() // a process that was killed may have left its program
+	// This fails only on kernels that have no steering programs.
+	detach := func() { _ = unix.IoctlSetPointerInt(a.FDs[0], unix.TUNSETSTEERINGEBPF, -1) }
+	if !isWanted {
+		detach() // a process that was killed may have left its program
 		return nil
 	}
 	program, err := loadSocketFilter(steeringProgram())
 	if err == nil {
 		defer unix.Close(program)
-		err = unix.IoctlSetPointerInt(o.fds[0], unix.TUNSETSTEERINGEBPF, program)
+		err = unix.IoctlSetPointerInt(a.FDs[0], unix.TUNSETSTEERINGEBPF, program)
 	}
 	if err != nil {
-		o.warning = steeringFailed(o.Name, err)
+		d.warning = steeringFailed(a.Name, err)
 		return nil
 	}
-	o.steered = true
-	o.undo = append(o.undo, o.detachSteering)
-	return nil
-}
-
-// detachSteering lets the kernel choose the queues again.
-func (o *opening) detachSteering() {
-	// This fails only on kernels that have no steering programs.
-	_ = unix.IoctlSetPointerInt(o.fds[0], unix.TUNSETSTEERINGEBPF, -1)
+	d.steered = len(a.FDs)
+	return detach
 }
 
 // steeringFailed returns the warning for an interface that cannot get the steering program.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -186,7 +187,7 @@ func TestSteeringIsDetached(t *testing.T) {
 	var inherited Config // which leaves the interface's program alone
 	err := ns.Do(func() error {
 		for range 2 {
-			fd, _, err := attach("rt0", unix.IFF_TAP|unix.IFF_NO_PI|unix.IFF_MULTI_QUEUE)
+			fd, _, err := tuntap.Attach("rt0", unix.IFF_TAP|unix.IFF_NO_PI|unix.IFF_MULTI_QUEUE)
 			if err != nil {
 				return err
 			}
@@ -207,8 +208,13 @@ func TestSteeringIsDetached(t *testing.T) {
 	}
 	checkSpreads("after Close", dev)
 
-	crashed := netiftest.Open(t, ns, "tap:rt0?queues=2&steer")
-	crashed.(*device).undo = nil
+	crashed, err := tuntap.Open(tuntap.Config{Name: "rt0", Queues: 2, NetNS: ns.Path(), Prepare: func(a tuntap.Attached) (func(), error) {
+		new(device).steer(a, true)
+		return nil, nil // the program stays
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
 	crashed.Close()
 	checkSpreads("after a crash", netiftest.Open(t, ns, "tap:rt0?queues=2"))
 }

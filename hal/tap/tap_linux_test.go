@@ -15,6 +15,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/afpacket"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
+	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -138,6 +139,11 @@ func TestPersist(t *testing.T) {
 	if n := netiftest.Open(t, ns, "tap:rt0?persist&owner=nobody&queues=2&host=10.77.0.1/24").Info().Queues; n != 2 {
 		t.Errorf("%d queues", n)
 	}
+}
+
+// The next program on a persistent interface may not expect partial checksums, even if we never call Close.
+func TestPersistentInterfaceHasOffloadsOff(t *testing.T) {
+	netiftest.PersistsWithoutOffloads(t, namespace(t), "tap")
 }
 
 // TestExisting checks that Close restores an interface that existed before Open.
@@ -334,7 +340,7 @@ func TestFD(t *testing.T) {
 	ns.Run("ip", "link", "set", "rt0", "mtu", "1300", "up")
 	var fds []int
 	open := func(flags uint16) (fd int) {
-		if err := ns.Do(func() (err error) { fd, _, err = attach("rt0", flags); return err }); err != nil {
+		if err := ns.Do(func() (err error) { fd, _, err = tuntap.Attach("rt0", flags); return err }); err != nil {
 			t.Fatal(err)
 		}
 		return fd
@@ -373,6 +379,9 @@ func TestFD(t *testing.T) {
 
 	// Another program has a queue, too.
 	ours, others := open(flags), open(flags)
+	if _, err := tuntap.SetOffloads(others, true); err != nil {
+		t.Fatal(err)
+	}
 	if err := ns.Do(func() (err error) { dev, err = Open(Config{FDs: []int{ours}}); return err }); err != nil {
 		t.Fatal(err)
 	}
@@ -399,7 +408,7 @@ func TestFD(t *testing.T) {
 // TestPacketInformationIsRefused opens an interface that is in use without IFF_NO_PI.
 func TestPacketInformationIsRefused(t *testing.T) {
 	if err := namespace(t).Do(func() error {
-		fd, _, err := attach("rt0", unix.IFF_TAP|unix.IFF_MULTI_QUEUE)
+		fd, _, err := tuntap.Attach("rt0", unix.IFF_TAP|unix.IFF_MULTI_QUEUE)
 		if err != nil {
 			return err
 		}
@@ -426,7 +435,7 @@ func TestFDsOfTwoInterfaces(t *testing.T) {
 	var fds []int
 	for _, name := range []string{"a", "b"} {
 		if err := lab.Namespace(name).Do(func() error {
-			fd, _, err := attach("rt0", unix.IFF_TAP|unix.IFF_NO_PI|unix.IFF_MULTI_QUEUE)
+			fd, _, err := tuntap.Attach("rt0", unix.IFF_TAP|unix.IFF_NO_PI|unix.IFF_MULTI_QUEUE)
 			fds = append(fds, fd)
 			return err
 		}); err != nil {

@@ -2,7 +2,6 @@ package tun
 
 import (
 	"fmt"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -10,23 +9,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/iplink"
 	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 )
-
-// A descriptorDevice reads and writes a descriptor in the host's own turn, as a TAP does.
-type descriptorDevice struct {
-	ethernet iplink.Ethernet
-	info     hal.Info
-	queue    *tuntap.Queue
-	closing  sync.Once
-}
-
-// newDescriptorDevice returns a device that owns fd. It sets f.Driver and f.Ethernet.
-func newDescriptorDevice(fd int, f tuntap.Format, rxOffloads hal.Offload) *descriptorDevice {
-	d := &descriptorDevice{ethernet: iplink.NewEthernet(), info: asTunnel(f.Info())}
-	d.info.MAC, d.info.Queues, d.info.RxOffloads = d.ethernet.MAC, 1, rxOffloads
-	f.Driver, f.Ethernet = d.info.Driver, &d.ethernet
-	d.queue = tuntap.NewQueue(fd, f)
-	return d
-}
 
 // openDescriptor returns a device on a descriptor that other code has opened. If it fails, the
 // caller closes fd.
@@ -46,26 +28,6 @@ func openDescriptor(fd, mtu int) (hal.Device, error) {
 		// interfaces are new.
 		_, _ = tuntap.SetOffloads(fd, false)
 	}
-	return newDescriptorDevice(fd, tuntap.Format{Name: name, MTU: mtu}, 0), nil
-}
-
-func (d *descriptorDevice) Info() hal.Info { return d.info }
-
-// Stats implements [hal.Counting].
-func (d *descriptorDevice) Stats() hal.Stats { return tuntap.Stats(d.queue) }
-
-func (d *descriptorDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
-	if d.queue.Rx.Closed() {
-		return nil, nil, hal.ErrClosed
-	}
-	if i != 0 {
-		return nil, nil, fmt.Errorf("tun: no queue %d: there is one", i)
-	}
-	return &d.queue.Rx, &d.queue.Tx, nil
-}
-
-func (d *descriptorDevice) Close() (err error) {
-	d.closing.Do(func() { err = d.queue.Close() })
-	d.queue.Wake()
-	return err
+	f := tuntap.Format{Driver: "tun", Name: name, MTU: mtu, Ethernet: new(iplink.NewEthernet())}
+	return &descriptorDevice{tuntap.NewDevice([]int{fd}, f, 0), f.Ethernet}, nil
 }

@@ -44,15 +44,7 @@ func TestUDPGSO(t *testing.T) {
 
 // The next program on a persistent interface may not expect partial checksums, even if we never call Close.
 func TestPersistentInterfaceHasOffloadsOff(t *testing.T) {
-	ns := namespace(t)
-	testenv.Programs(t, "tap", "ethtool")
-	ns.Run("ip", "tuntap", "add", "dev", "rt2", "mode", "tun")
-	for spec, want := range map[string]string{"tun:rt0": "on", "tun:rt1?persist": "off", "tun:rt2": "off"} {
-		name := netiftest.Open(t, ns, spec).Info().Name
-		if !strings.Contains(ns.Run("ethtool", "-k", name), "tx-checksumming: "+want) {
-			t.Errorf("%s: the checksum offload isn't %s", spec, want)
-		}
-	}
+	netiftest.PersistsWithoutOffloads(t, namespace(t), "tun")
 }
 
 // The descriptor is as that of Android, except that an earlier program has left offloads on.
@@ -97,7 +89,7 @@ func TestInterfaceOfAnotherProgram(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ns := namespace(t)
 			leaveOffloadsOn(t, ns, queues)
-			reachKernel(t, ns, gso{tx: queues == 0})
+			reachKernel(t, ns, gso{tx: true})
 		})
 	}
 }
@@ -114,9 +106,9 @@ func leaveOffloadsOn(t *testing.T, ns *netlab.Namespace, flags uint16) {
 	}
 }
 
-// One more queue of an interface that is in use opens only if its packets have no header.
+// One more queue of an interface that is in use opens unless its packets have packet information.
 func TestOpenOneMoreQueue(t *testing.T) {
-	for flags, want := range map[uint16]error{unix.IFF_NO_PI: nil, 0: unix.EBUSY, unix.IFF_NO_PI | unix.IFF_VNET_HDR: unix.EBUSY} {
+	for flags, want := range map[uint16]error{unix.IFF_NO_PI: nil, 0: unix.EBUSY, unix.IFF_NO_PI | unix.IFF_VNET_HDR: nil} {
 		ns := namespace(t)
 		defer unix.Close(attach(t, ns, flags|unix.IFF_MULTI_QUEUE))
 		dev, err := hal.Open("tun:rt0?netns=" + ns.Path())

@@ -6,8 +6,31 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/internal/netif"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
+
+// Attach opens a queue of an interface and returns its real flags: those of a device that is
+// already open elsewhere do not change.
+func Attach(ifname string, flags uint16) (fd int, got uint16, err error) {
+	fd, err = netif.OpenTun()
+	if err != nil {
+		return -1, 0, err
+	}
+	req, err := unix.NewIfreq(ifname)
+	if err == nil {
+		req.SetUint16(flags)
+		err = unix.IoctlIfreq(fd, unix.TUNSETIFF, req)
+	}
+	if err == nil {
+		_, got, err = Describe(fd)
+	}
+	if err != nil {
+		unix.Close(fd)
+		return -1, 0, err
+	}
+	return fd, got, nil
+}
 
 // Describe returns the name and the flags of the interface behind a descriptor.
 func Describe(fd int) (ifname string, flags uint16, err error) {
@@ -36,8 +59,8 @@ func SetOffloads(fd int, on bool) (hal.Offload, error) {
 	return hal.Csum | hal.TSO4 | hal.TSO6, unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, tcp)
 }
 
-// HeaderLen returns the length of the virtio-net header.
-func HeaderLen(fd int) (int, error) {
+// headerLen returns the length of the virtio-net header.
+func headerLen(fd int) (int, error) {
 	n, err := unix.IoctlGetUint32(fd, unix.TUNGETVNETHDRSZ)
 	if err == nil && n < offload.VirtioLen {
 		err = fmt.Errorf("virtio-net header of %d bytes: %w", n, hal.ErrNotSupported)

@@ -1,4 +1,4 @@
-package tap
+package tuntap
 
 import (
 	"cmp"
@@ -10,16 +10,13 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netif"
-	"github.com/ringtail-net/ringtail/hal/internal/tuntap"
 )
 
-// device is an open TAP.
-type device struct {
-	format     tuntap.Format
-	mac        hal.MAC
+// A Device is an open TAP or TUN. Its driver adds the MAC address to Info.
+type Device struct {
+	format     Format
 	rxOffloads hal.Offload
-	queues     []*tuntap.Queue
-	steered    bool   // see Config.Steer
+	queues     []*Queue
 	warning    string // see hal.Info.Warning
 	index      int    // of the interface; 0: not known
 	socket     int    // in the interface's namespace, for netif.LinkState; -1: none
@@ -34,37 +31,48 @@ type device struct {
 	lost   uint64 // and those since Open
 }
 
-// newDevice returns the device of an opening that has succeeded.
-func newDevice(o *opening) *device {
-	d := &device{format: o.format, mac: o.MAC, rxOffloads: o.rxOffloads, steered: o.steered, socket: -1, nl: o.nl, undo: o.undo, usable: len(o.FDs) > 0}
-	d.reach.Done = len(o.FDs) > 0
-	offloads, warning := o.udpGSO.Apply(d.format.Offloads, o.NoUDPGSO)
-	d.format.Driver, d.format.Offloads, d.warning = "tap", offloads, netif.JoinWarnings(o.warning, warning)
+// NewDevice returns a device that owns fds, which are non-blocking. It knows nothing of their
+// interface, and changes nothing there. The kernel may use rxOffloads.
+func NewDevice(fds []int, f Format, rxOffloads hal.Offload) *Device {
+	d := &Device{format: f, rxOffloads: rxOffloads, socket: -1, usable: true}
+	d.reach.Done = true
+	for _, fd := range fds {
+		d.queues = append(d.queues, NewQueue(fd, f))
+	}
+	return d
+}
+
+// device returns the device of an opening that has succeeded.
+func (o *opening) device() *Device {
+	f, warning := o.format, ""
+	f.Driver, f.Name, f.Ethernet = o.driver(), o.Name, o.Ethernet
+	f.Offloads, warning = o.UDPGSO.Apply(f.Offloads, o.NoUDPGSO)
 	if o.link != nil {
-		d.index = o.link.Index
-		if fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0); err == nil {
+		f.MTU = o.link.MTU
+	}
+	d := NewDevice(o.fds, f, o.rxOffloads)
+	d.warning, d.nl, d.undo = warning, o.nl, o.undo
+	if o.link != nil {
+		d.index, d.usable, d.reach.Done = o.link.Index, false, false
+		if fd, err := netif.RawSocket(unix.AF_NETLINK, 0); err == nil {
 			d.socket = fd
 		}
 		if s := o.link.Statistics; s != nil {
 			d.base = s.TxDropped
 		}
 	}
-	for _, fd := range o.fds {
-		d.queues = append(d.queues, tuntap.NewQueue(fd, d.format))
-	}
 	return d
 }
 
-func (d *device) Info() hal.Info {
+// Info implements [hal.Device].
+func (d *Device) Info() hal.Info {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	link, mtu := d.linkState()
 	i := d.format.Info()
-	i.MAC, i.MTU, i.Queues, i.Link = d.mac, min(mtu, i.MTU), len(d.queues), link
+	i.MTU, i.Queues, i.Link, i.RxOffloads = min(mtu, i.MTU), len(d.queues), link, d.rxOffloads
 	i.Warning = netif.JoinWarnings(d.warning, d.reach.Warning)
-	if d.format.Header > 0 {
-		i.RxOffloads = d.rxOffloads
-	} else {
+	if d.format.Header == 0 {
 		// Only the buffers for GSO packets have room for a packet of any MTU.
 		i.Warning = netif.JoinWarnings(netif.GrownMTUWarning(d.format.Name, d.format.MTU, mtu), i.Warning)
 	}
@@ -73,7 +81,7 @@ func (d *device) Info() hal.Info {
 
 // linkState returns the state of the interface and its MTU, which may exceed the MTU at Open, for
 // which the buffers were made. The caller holds d.mu.
-func (d *device) linkState() (hal.Link, int) {
+func (d *Device) linkState() (hal.Link, int) {
 	if d.closed {
 		return hal.LinkDown, d.format.MTU
 	}
@@ -87,13 +95,13 @@ func (d *device) linkState() (hal.Link, int) {
 	if flags&unix.IFF_UP == 0 {
 		return hal.LinkDown, mtu
 	}
-	return hal.LinkUp, mtu // a TAP has a carrier while it is open
+	return hal.LinkUp, mtu // it has a carrier while it is open
 }
 
 // Stats implements [hal.Counting]. The kernel counts the drop "rx-queue-full": its queue
 // towards us (txqueuelen of ip-link) was full.
-func (d *device) Stats() hal.Stats {
-	s := tuntap.Stats(d.queues...)
+func (d *Device) Stats() hal.Stats {
+	s := Stats(d.queues...)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.readLost()
@@ -102,7 +110,7 @@ func (d *device) Stats() hal.Stats {
 }
 
 // readLost reads how many packets the kernel has dropped. The caller holds d.mu.
-func (d *device) readLost() {
+func (d *Device) readLost() {
 	if d.nl == nil {
 		return
 	}
@@ -114,8 +122,8 @@ func (d *device) readLost() {
 // SetLocal implements [hal.Steerer]. A host needs all queues of the interface, so SetLocal fails if another
 // device has one. Once it has succeeded it does not check again, so that the later of two hosts is the one that fails.
 // SetLocal also sets a warning if the kernel cannot reach the host.
-// Inherited descriptors are not checked: the process that passes them on decides who gets which queue.
-func (d *device) SetLocal(l hal.Local) error {
+// Inherited descriptors are not checked.
+func (d *Device) SetLocal(l hal.Local) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
@@ -123,7 +131,7 @@ func (d *device) SetLocal(l hal.Local) error {
 	}
 	if !d.usable {
 		if err := netif.CheckOwnsQueues(d.nl, d.index, len(d.queues)); err != nil {
-			return fmt.Errorf("tap: %w", err)
+			return fmt.Errorf("%s: %w", d.format.Driver, err)
 		}
 		d.usable = true
 	}
@@ -131,30 +139,30 @@ func (d *device) SetLocal(l hal.Local) error {
 	return nil
 }
 
-func (d *device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
+// Queue implements [hal.Device].
+func (d *Device) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return nil, nil, hal.ErrClosed
 	}
 	if i < 0 || i >= len(d.queues) {
-		return nil, nil, fmt.Errorf("tap: interface %s has no queue %d: it has %d", d.format.Name, i, len(d.queues))
+		return nil, nil, fmt.Errorf("%s: interface %s has no queue %d: it has %d", d.format.Driver, d.format.Name, i, len(d.queues))
 	}
 	return &d.queues[i].Rx, &d.queues[i].Tx, nil
 }
 
-func (d *device) Close() error {
-	if err := d.release(); err != nil {
-		return err
-	}
+// Close implements [hal.Device].
+func (d *Device) Close() error {
+	err := d.release()
 	for _, q := range d.queues {
 		q.Wake()
 	}
-	return nil
+	return err
 }
 
 // release undoes the changes to the interface and closes all descriptors.
-func (d *device) release() error {
+func (d *Device) release() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
