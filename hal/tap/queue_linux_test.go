@@ -3,6 +3,7 @@ package tap
 import (
 	"bytes"
 	"errors"
+	"math/rand/v2"
 	"os"
 	"testing"
 
@@ -105,20 +106,24 @@ func TestReceivedDrops(t *testing.T) {
 	}
 }
 
-// TestReceivedTooLong receives packets that are longer than the MTU at Open.
-func TestReceivedTooLong(t *testing.T) {
+// The kernel's MTU may have grown since Open.
+func TestReceivesAboveTheMTU(t *testing.T) {
 	dev, kernel := openSocketPair(t, 0)
 	rx, _ := netiftest.Queues(t, dev)
-	for _, size := range []int{1514 + 4, 1514 + 5, 9000} {
-		if _, err := kernel.Write(make([]byte, size)); err != nil {
+	const longest = 14 + 4 + 65535
+	fs := make([]hal.Frame, 8)
+	for _, size := range []int{1514 + 4, 1514 + 5, 9000, 60, longest + 1, longest} {
+		frame := make([]byte, size)
+		rand.NewChaCha8([32]byte{}).Read(frame)
+		if _, err := kernel.Write(frame); err != nil {
 			t.Fatal(err)
 		}
+		n, err := rx.Rx(fs) // the frames stay on loan, so each needs another buffer
+		if arrives := n == 1 && bytes.Equal(fs[0].Data, frame); err != nil || arrives != (size <= longest) {
+			t.Errorf("%d bytes: Rx = %d, %v", size, n, err)
+		}
 	}
-	fs := make([]hal.Frame, 8)
-	if n, err := rx.Rx(fs); n != 1 || err != nil || len(fs[0].Data) != 1518 {
-		t.Errorf("Rx = %d, %v, want a packet with a tag and no piece of a longer one", n, err)
-	}
-	if d := hal.StatsOf(dev).Drops; d["rx-too-long"] != 2 {
+	if d := hal.StatsOf(dev).Drops; d["rx-too-long"] != 1 {
 		t.Errorf("%v", d)
 	}
 }

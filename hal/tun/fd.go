@@ -7,7 +7,7 @@ import (
 )
 
 // FromFD returns a device on the open descriptor of a TUN, such as that of Android's VpnService or
-// of a packet tunnel on iOS. mtu must be the MTU that you gave the interface. A datagram socket
+// of a packet tunnel on iOS. mtu is the MTU that you gave the interface. A datagram socket
 // that carries the same packets works too.
 //
 // The device owns fd: it makes it non-blocking, Close closes it, and FromFD does if it fails. So

@@ -65,6 +65,25 @@ func TestFromFDOfInterface(t *testing.T) {
 	reachKernelOn(t, ns, dev, gso{})
 }
 
+// An app may tell us another MTU than it has told the system.
+func TestFromFDReceivesAboveItsMTU(t *testing.T) {
+	ns := namespace(t)
+	dev, err := tun.FromFD(attach(t, ns, unix.IFF_NO_PI), 1280)
+	if err != nil {
+		t.Fatal(err)
+	}
+	host, err := ringtail.Open(ringtail.Config{Device: dev, Addrs: []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer host.Close()
+	ns.Run("ip", "address", "add", "10.77.0.1/24", "dev", "rt0")
+	ns.Run("ip", "link", "set", "rt0", "mtu", "65535", "up")
+	for _, size := range []string{"1472", "65000"} {
+		ns.Ping(1, "-M", "dont", "-s", size, "10.77.0.2")
+	}
+}
+
 func TestFromFDRefusesInterface(t *testing.T) {
 	ns := namespace(t)
 	detached, err := netif.OpenTun()

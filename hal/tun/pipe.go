@@ -14,7 +14,7 @@ import (
 // packets itself: it reads what the host sends from the End, and writes what the host should
 // receive. The pipe starts no goroutine. Closing either side closes both.
 //
-// mtu is the length of the longest packet in either direction, from 68 to 65535 bytes.
+// mtu is the length of the longest packet that the host sends, from 68 to 65535 bytes.
 func Pipe(mtu int) (hal.Device, *End, error) {
 	if err := checkMTU(mtu); err != nil {
 		return nil, nil, fmt.Errorf("tun: %w", err)

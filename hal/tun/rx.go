@@ -12,33 +12,26 @@ import (
 // maxFailures is how many calls of Read in a row may fail before the device does.
 const maxFailures = 64
 
-// fill reads packets before Rx asks for them.
+// fill reads packets before Rx asks for them. It reads into buffers of its own, which have room for
+// any packet: the peer may have a larger MTU, and wireguard-go panics if a packet doesn't fit. Only
+// the pages that packets reach take memory.
+//
+// fill goes on after Close, until Read fails. The Close of d.packets may wait for a Write of the other
+// end, and that Write for a Read: wireguard-go's netstack does.
 func (d *device) fill() {
-	refs, bufs, sizes := make([]int, 0, d.batch), make([][]byte, d.batch), make([]int, d.batch)
+	const room = maxMTU + 1 // so that a packet that was cut is too long
+	bufs, packets, sizes := make([][]byte, d.batch), make([][]byte, d.batch), make([]int, d.batch)
+	for i := range bufs {
+		bufs[i] = make([]byte, offset+room)
+	}
 	for failures := 0; ; {
-		for len(refs) < d.batch {
-			select {
-			case <-d.Rx.Done:
-				d.discard()
-				return
-			case i := <-d.Rx.Empty:
-				refs = append(refs, i)
-			}
-		}
-		for i, ref := range refs {
-			bufs[i] = d.Rx.Bytes(ref)
-		}
 		n, err := d.packets.Read(bufs, sizes, offset)
-		unused := refs[:0]
-		for i, ref := range refs {
-			if i >= n || !d.DeliverPacket(ref, offset, sizes[i]) {
-				unused = append(unused, ref)
-			}
-		}
-		refs = unused
 		if n > 0 {
 			failures = 0
-			d.Rx.CallNotify()
+			for i := range n {
+				packets[i] = bufs[i][:offset+min(max(sizes[i], 0), room)]
+			}
+			_, _ = d.WritePackets(packets[:n], offset) // it fails only after Close
 		}
 		if err == nil {
 			continue
@@ -59,16 +52,4 @@ func isClosed(err error) bool {
 		}
 	}
 	return false
-}
-
-// discard calls Read until it fails, because Close is closing d.packets. That Close may wait for a Write of the other
-// end, and the Write for a Read: wireguard-go's netstack does.
-func (d *device) discard() {
-	bufs, sizes := make([][]byte, d.batch), make([]int, d.batch)
-	for i := range bufs {
-		bufs[i] = make([]byte, offset+d.mtu+1)
-	}
-	for err := error(nil); err == nil; {
-		_, err = d.packets.Read(bufs, sizes, offset)
-	}
 }

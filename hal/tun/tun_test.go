@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -184,13 +185,14 @@ func send(t *testing.T, dev hal.Device, packet []byte) {
 	}
 }
 
-// testMTU is the MTU that checkInput expects.
+// testMTU is the MTU of the devices for checkInput.
 const testMTU = 1280
 
 // inputs has a packet for each outcome of checkInput, and the limits between them.
 var inputs = [][]byte{
 	{}, {0x45}, ipPacket(4, 19), ipPacket(4, 20), ipPacket(6, 39), ipPacket(6, 40), ipPacket(5, 100),
-	ipPacket(4, testMTU), ipPacket(6, testMTU+1),
+	ipPacket(4, testMTU), ipPacket(6, testMTU+1), ipPacket(4, testMTU+4), ipPacket(4, testMTU+5),
+	ipPacket(6, 9000), ipPacket(4, maxMTU), ipPacket(4, maxMTU+1), ipPacket(4, maxMTU+100),
 }
 
 // checkInput writes any bytes to the other end of a device. The host must either receive them
@@ -203,7 +205,7 @@ func checkInput(t *testing.T, dev hal.Device, write func([]byte) (int, error), p
 	switch {
 	case len(packet) == 0:
 		want["rx-runt"]++
-	case len(packet) > testMTU:
+	case len(packet) > maxMTU:
 		want["rx-too-long"]++
 	case packet[0]>>4 == 4 && len(packet) >= 20, packet[0]>>4 == 6 && len(packet) >= 40:
 		arrivals = [][]byte{packet, next}
@@ -229,7 +231,11 @@ func fuzzInputs(f *testing.F, dev hal.Device, write func([]byte) (int, error)) {
 		f.Add(p)
 	}
 	f.Fuzz(func(t *testing.T, packet []byte) {
-		checkInput(t, dev, write, packet[:min(len(packet), 1500)]) // a socket on macOS takes little more
+		longest := 2 * maxMTU
+		if runtime.GOOS == "darwin" {
+			longest = 1500 // its sockets take little more
+		}
+		checkInput(t, dev, write, packet[:min(len(packet), longest)])
 	})
 }
 
@@ -292,7 +298,7 @@ func TestReadErrors(t *testing.T) {
 		rx.Release(fs[:n])
 		return n, err
 	}
-	for _, packet := range [][]byte{{}, {0x50, 0}, make([]byte, 1501), append([]byte{0x45}, make([]byte, 19)...)} {
+	for _, packet := range [][]byte{{}, {0x50, 0}, make([]byte, maxMTU+1), ipPacket(4, 1501)} {
 		p.in <- packet
 	}
 	if n, err := receive(); n != 1 || err != nil {

@@ -47,28 +47,12 @@ func (d *IPDevice) Resolves(frame []byte) bool {
 	return true
 }
 
-// DeliverPacket passes the IP packet of size bytes at offset in buffer i on to the host. The
-// Ethernet header must fit before it. If the packet is malformed or too long, DeliverPacket counts
-// it and returns false, and the caller keeps the buffer.
-func (d *IPDevice) DeliverPacket(i, offset, size int) bool {
-	if !d.admits(size) {
-		return false
-	}
-	frame := d.Rx.Bytes(i)[offset-hal.EthernetHeaderLen : offset+size]
-	if !d.PutHeader(frame) {
-		d.Rx.CountDrop(devqueue.RxBadHeader)
-		return false
-	}
-	d.Rx.Deliver(i, frame)
-	return true
-}
-
 // admits reports whether the host may receive a packet of this size, and otherwise counts a drop.
 func (d *IPDevice) admits(size int) bool {
 	switch {
 	case size < 1:
 		d.Rx.CountDrop(devqueue.RxRunt)
-	case size > d.Rx.MaxFrame-hal.EthernetHeaderLen:
+	case size > devqueue.GSOMax-hal.EthernetHeaderLen: // the MTU limits only what we send
 		d.Rx.CountDrop(devqueue.RxTooLong)
 	default:
 		return true
@@ -93,8 +77,11 @@ func (d *IPDevice) WritePackets(bufs [][]byte, offset int) (int, error) {
 		if !ok {
 			return n, os.ErrClosed
 		}
-		copy(q.Bytes(i)[hal.EthernetHeaderLen:], b[offset:])
-		if !d.DeliverPacket(i, hal.EthernetHeaderLen, size) {
+		frame := append(q.Bytes(i)[:hal.EthernetHeaderLen], b[offset:]...)
+		if d.PutHeader(frame) {
+			q.Deliver(i, frame)
+		} else {
+			q.CountDrop(devqueue.RxBadHeader)
 			q.Empty <- i
 		}
 	}

@@ -72,15 +72,11 @@ func (d *Device) Info() hal.Info {
 	i := d.format.Info()
 	i.MTU, i.Queues, i.Link, i.RxOffloads = min(mtu, i.MTU), len(d.queues), link, d.rxOffloads
 	i.Warning = netif.JoinWarnings(d.warning, d.reach.Warning)
-	if d.format.Header == 0 {
-		// Only the buffers for GSO packets have room for a packet of any MTU.
-		i.Warning = netif.JoinWarnings(netif.GrownMTUWarning(d.format.Name, d.format.MTU, mtu), i.Warning)
-	}
 	return i
 }
 
 // linkState returns the state of the interface and its MTU, which may exceed the MTU at Open, for
-// which the buffers were made. The caller holds d.mu.
+// which the transmit buffers were made. The caller holds d.mu.
 func (d *Device) linkState() (hal.Link, int) {
 	if d.closed {
 		return hal.LinkDown, d.format.MTU

@@ -36,17 +36,29 @@ func (f *Format) Info() hal.Info {
 // maxFrame is the length of the longest frame that is not a GSO packet.
 func (f *Format) maxFrame() int { return f.MTU + hal.EthernetHeaderLen }
 
-// bufferSize is the length of a receive buffer. It is one byte more than the longest read, so that
-// a full buffer means a truncated packet.
-func (f *Format) bufferSize() int {
-	const ipv6Header, vlanTag = 40, 4
+// vlanTag is the length of a tag of IEEE 802.1Q.
+const vlanTag = 4
+
+// maxReceived is the length of the longest frame that Rx returns, with its virtio-net header. The MTU
+// limits only what we send, because the kernel's may be larger.
+func (f *Format) maxReceived() int {
+	const ipv6Header = 40
 	switch {
 	case f.Header > 0:
-		return f.Header + devqueue.GSOMax + ipv6Header + vlanTag + 1
+		return f.Header + devqueue.GSOMax + ipv6Header + vlanTag
 	case f.Ethernet != nil:
-		return hal.EthernetHeaderLen + max(f.MTU, iplink.AnswerLen) + 1
+		return devqueue.GSOMax
 	}
-	return f.maxFrame() + vlanTag + 1
+	return devqueue.GSOMax + vlanTag
+}
+
+// bufferSize is the first length of a receive buffer. Without GSO packets it follows the MTU, because a
+// phone has no memory to spare.
+func (f *Format) bufferSize() int {
+	if f.Header > 0 {
+		return f.maxReceived() + 1 // so that a packet that was cut is too long
+	}
+	return hal.EthernetHeaderLen + max(f.MTU, iplink.AnswerLen) + vlanTag
 }
 
 // ioError returns the error for a failed read or write. EBADFD, and EFAULT while the
@@ -72,6 +84,9 @@ func NewQueue(fd int, f Format) *Queue {
 		Tx: TxQueue{format: &f, answers: answers, TxQueue: devqueue.NewTxQueue(devqueue.TxConfig{
 			Driver: f.Driver, Header: f.Header, MaxPacket: f.maxFrame(), GSOMax: info.GSOMax, Offloads: f.Offloads,
 		})},
+	}
+	if rest := f.maxReceived() + 1 - f.bufferSize(); rest > 0 {
+		q.Rx.overflow = make([]byte, rest)
 	}
 	answers.notify = q.Rx.CallNotify
 	q.Rx.Open(fd)

@@ -16,7 +16,7 @@ func TestMTUGrows(t *testing.T) {
 	}{
 		"afxdp":     {wire{driver: "afxdp"}, true},
 		"tun":       {wire{driver: "tun", keys: tapWire.keys}, false},
-		"plain tap": {wire{driver: "tap", keys: tapWire.keys + "&vnet=off"}, true},
+		"plain tap": {wire{driver: "tap", keys: tapWire.keys + "&vnet=off"}, false},
 		"tap":       {tapWire, false},
 		"packet":    {wire{driver: "packet"}, false},
 	} {
