@@ -48,7 +48,7 @@ func (o *opening) device() *Device {
 	f.Driver, f.Name, f.Ethernet = o.driver(), o.Name, o.Ethernet
 	f.Offloads, warning = o.UDPGSO.Apply(f.Offloads, o.NoUDPGSO)
 	if o.link != nil {
-		f.MTU = o.link.MTU
+		f.MTU, f.QueueLen = o.link.MTU, o.link.TxQLen
 	}
 	d := NewDevice(o.fds, f, o.rxOffloads)
 	d.warning, d.nl, d.undo = warning, o.nl, o.undo

@@ -16,6 +16,7 @@ type Format struct {
 	Header       int    // length of the virtio-net header before each packet; 0: none
 	MTU          int
 	Offloads     hal.Offload // that Tx takes
+	QueueLen     int         // of the kernel's queue towards us, in packets; 0: unknown
 
 	// Ethernet is nil for a TAP. For a TUN, it supplies the headers that the packets lack.
 	Ethernet *iplink.Ethernet
@@ -78,10 +79,10 @@ type Queue struct {
 
 // NewQueue returns the queues on a non-blocking descriptor, which they own from then on.
 func NewQueue(fd int, f Format) *Queue {
-	info, answers := f.Info(), new(answers)
+	info, answers, unread := f.Info(), new(answers), newUnread(f.QueueLen)
 	q := &Queue{
-		Rx: RxQueue{format: &f, answers: answers, pool: devqueue.Pool{Size: f.bufferSize(), Limit: info.Loans}},
-		Tx: TxQueue{format: &f, answers: answers, TxQueue: devqueue.NewTxQueue(devqueue.TxConfig{
+		Rx: RxQueue{format: &f, answers: answers, unread: unread, pool: devqueue.Pool{Size: f.bufferSize(), Limit: info.Loans}},
+		Tx: TxQueue{format: &f, answers: answers, unread: unread, TxQueue: devqueue.NewTxQueue(devqueue.TxConfig{
 			Driver: f.Driver, Header: f.Header, MaxPacket: f.maxFrame(), GSOMax: info.GSOMax, Offloads: f.Offloads,
 		})},
 	}

@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/iplink"
@@ -130,5 +132,73 @@ func TestAnswers(t *testing.T) {
 	}
 	if n, _ := q.Rx.Rx(fs); n != 0 || wakeUps != 0 {
 		t.Errorf("%d frames and %d wake-ups too many", n, wakeUps)
+	}
+}
+
+// trySend reports whether the queue takes one more packet. If so, the kernel may respond to it.
+func trySend(t *testing.T, q *Queue, kernel *os.File, responds bool) bool {
+	fs := make([]hal.Frame, 1)
+	q.Tx.Alloc(fs, 60)
+	copy(fs[0].Data, frame)
+	n, err := q.Tx.Tx(fs)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n == 0 {
+		q.Tx.Release(fs)
+		return false
+	}
+	kernel.Read(make([]byte, 100))
+	if responds {
+		kernel.Write(packet[:40])
+	}
+	return true
+}
+
+func TestResponsesFitTheKernelsQueue(t *testing.T) { synctest.Test(t, testResponsesFit) }
+
+func testResponsesFit(t *testing.T) {
+	const queueLen, limit = 50, 40
+	fd, kernel := netiftest.SocketPair(t)
+	q := NewQueue(fd, Format{MTU: 1500, QueueLen: queueLen, Ethernet: new(iplink.NewEthernet())})
+	defer q.Close()
+	sendAll := func(responds bool) (sent int) {
+		for sent < 2*queueLen && trySend(t, q, kernel, responds) {
+			sent++
+		}
+		return sent
+	}
+	receive := func(burst int) {
+		fs := make([]hal.Frame, burst)
+		n, _ := q.Rx.Rx(fs)
+		q.Rx.Release(fs[:n])
+	}
+	kernel.Write(packet[:40])
+	if sent := sendAll(false); sent != 2*queueLen {
+		t.Errorf("a user that has never received sends only %d packets", sent)
+	}
+	receive(queueLen)
+	if sent := sendAll(false); sent != 2*queueLen {
+		t.Errorf("without responses, only %d packets are sent", sent)
+	}
+	receive(1)
+	for round := range 3 {
+		if sent := sendAll(true); sent != limit {
+			t.Fatalf("round %d: %d packets are sent before a read, want %d", round, sent, limit)
+		}
+		receive(8)
+		if sent := sendAll(true); sent != 8 {
+			t.Fatalf("round %d: %d packets are sent after 8 reads", round, sent)
+		}
+		receive(queueLen)
+	}
+	sendAll(true)
+	time.Sleep(readWait)
+	if sent := sendAll(false); sent != 2*queueLen {
+		t.Errorf("a user that no longer receives sends only %d packets", sent)
+	}
+	receive(queueLen)
+	if sent := sendAll(true); sent != limit {
+		t.Errorf("once it receives again, it sends %d packets before a read", sent)
 	}
 }

@@ -18,6 +18,7 @@ type RxQueue struct {
 	devqueue.Counters
 	format   *Format
 	answers  *answers
+	unread   *unread
 	pool     devqueue.Pool
 	rejected int // reads in a row that failed because no header can describe the packet
 
@@ -40,7 +41,10 @@ func (q *RxQueue) Rx(fs []hal.Frame) (int, error) {
 		return 0, hal.ErrClosed
 	}
 	n, bytes := 0, 0
-	defer func() { q.Count(n, bytes) }()
+	defer func() {
+		q.Count(n, bytes)
+		q.unread.received(n, n < len(fs))
+	}()
 	for n < len(fs) {
 		ref, buf, ok := q.pool.Get()
 		if !ok {

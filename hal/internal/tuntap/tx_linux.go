@@ -17,6 +17,7 @@ type TxQueue struct {
 	devqueue.TxQueue
 	format  *Format
 	answers *answers
+	unread  *unread
 	vectors []unix.Iovec // of the parcel that is being sent
 }
 
@@ -27,7 +28,8 @@ var (
 )
 
 // Tx implements [hal.TxQueue]. Packets sent while the interface is down are dropped and
-// counted, as on an unplugged cable. That is no error.
+// counted, as on an unplugged cable. That is no error. The queue is also full while Rx has to catch
+// up: see [unread].
 func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 	defer q.answers.announce()
 	fd := q.Lock()
@@ -37,7 +39,7 @@ func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 	}
 	packets, bytes, i := 0, 0, 0
 	defer func() { q.Count(packets, bytes) }()
-	for i < len(fs) {
+	for i < len(fs) && q.unread.admit(fd) {
 		why, err := q.send(fd, &fs[i])
 		switch err {
 		case nil:
