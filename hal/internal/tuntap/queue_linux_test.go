@@ -76,6 +76,8 @@ func FuzzRx(f *testing.F) {
 	f.Add(slices.Concat(virtio, packet))
 	f.Add(slices.Concat([]byte{1, 0, 0, 0, 0, 0, 0xfa, 0xff, 0, 0}, packet)) // the offset overflows
 	f.Add(slices.Concat([]byte{2, 1, 0, 0, 0, 4, 0, 0, 0, 0}, packet))
+	// A datagram whose partial checksum belongs to a tunnel's inner packet.
+	f.Add(slices.Concat([]byte{1, 0, 0, 0, 0, 0, 70, 0, 6, 0}, []byte{0x45, 3: 100, 9: 17, 25: 80, 99: 0}))
 	f.Add(virtio)
 	f.Add(virtio[:3])
 	q, kernel := openTUN(f)
