@@ -55,7 +55,9 @@ func (d *device) beginBatch() {
 
 // admit is called by Read for each frame of the host, and reports whether wireguard-go gets it.
 func (d *device) admit(frame []byte) bool {
-	if isListenerReport(frame) {
+	// A host sends these reports when it starts. They would begin a handshake, and after one that
+	// fails the next has to wait for 5 s.
+	if iphdr.IsListenerReport(frame[hal.EthernetHeaderLen:]) {
 		return false
 	}
 	s := d.sessions.of(frame[hal.EthernetHeaderLen:])
@@ -83,11 +85,4 @@ func (d *device) report(e icmpError, frame []byte, mtu int, protocols ...uint8) 
 	}
 	_, err = d.WritePackets([][]byte{e.packet(frame, &h, mtu)}, 0)
 	return err == nil
-}
-
-// isListenerReport reports whether a frame is of MLD (RFC 3810): to an IPv6 group, with a hop-by-hop header. A host sends
-// these when it starts. They would begin a handshake, and after one that fails the next has to wait for 5 s.
-func isListenerReport(frame []byte) bool {
-	const nextHeader = hal.EthernetHeaderLen + 6
-	return frame[0] == 0x33 && len(frame) > nextHeader && frame[nextHeader] == 0
 }

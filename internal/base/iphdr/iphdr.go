@@ -72,3 +72,9 @@ func (p V6) Src() netip.Addr { return netip.AddrFrom16([16]byte(p[8:24])) }
 
 // Dst returns the destination address.
 func (p V6) Dst() netip.Addr { return netip.AddrFrom16([16]byte(p[24:40])) }
+
+// IsListenerReport reports whether a packet that a host sends is of MLD (RFC 3810): to an IPv6
+// group, with a hop-by-hop header.
+func IsListenerReport(p []byte) bool {
+	return IsV6(p) && V6(p).NextHeader() == HopByHop && V6(p).Dst().IsMulticast()
+}

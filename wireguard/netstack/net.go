@@ -1,0 +1,145 @@
+package netstack
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/ringtail-net/ringtail/api"
+)
+
+// noKeepAlive turns off TCP's probes, as in the original, so that an idle tunnel stays silent.
+const noKeepAlive = -1
+
+// A Net dials, listens and resolves names through a tunnel. It is safe for concurrent use, and its
+// errors are those of package net. To listen on all addresses, pass nil or leave out the IP address.
+type Net struct {
+	net        *api.Net
+	has4, has6 bool // whether the host has an address of that family
+}
+
+// Dial is [Net.DialContext] without a context.
+func (n *Net) Dial(network, address string) (net.Conn, error) {
+	return n.DialContext(context.Background(), network, address)
+}
+
+// DialContext connects to an address, whose host may be a name. The network is "tcp", "udp" or
+// "ping", optionally followed by 4 or 6. The address of a ping has no port. The connection is an
+// [*api.Conn], an [*api.PacketConn] or a [*PingConn].
+func (n *Net) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	switch network {
+	case "ping", "ping4", "ping6":
+		return n.dialPingHost(ctx, network, address)
+	}
+	d := api.Dialer{Net: n.net, KeepAlive: noKeepAlive}
+	return d.DialContext(ctx, network, address)
+}
+
+// LookupHost is [Net.LookupContextHost] without a context.
+func (n *Net) LookupHost(host string) ([]string, error) {
+	return n.LookupContextHost(context.Background(), host)
+}
+
+// LookupContextHost returns the addresses of a host, with those of IPv6 first. It queries only the
+// families in which the tunnel has an address. A failed lookup returns a [*net.DNSError].
+func (n *Net) LookupContextHost(ctx context.Context, host string) ([]string, error) {
+	ips, err := n.lookup(ctx, host)
+	var addrs []string
+	for _, ip := range ips {
+		addrs = append(addrs, ip.String())
+	}
+	return addrs, err
+}
+
+func (n *Net) lookup(ctx context.Context, host string) ([]netip.Addr, error) {
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return []netip.Addr{ip.WithZone("")}, nil
+	}
+	network := "ip"
+	if !n.has6 {
+		network = "ip4"
+	} else if !n.has4 {
+		network = "ip6"
+	}
+	ips, err := n.net.LookupNetIP(ctx, network, host)
+	slices.SortStableFunc(ips, func(a, b netip.Addr) int { return b.BitLen() - a.BitLen() })
+	return ips, err
+}
+
+// DialContextTCPAddrPort connects to addr, and gives up when ctx is done.
+func (n *Net) DialContextTCPAddrPort(ctx context.Context, addr netip.AddrPort) (*api.Conn, error) {
+	return as[*api.Conn](n.DialContext(ctx, "tcp", text(addr)))
+}
+
+// DialContextTCP connects to addr, and gives up when ctx is done.
+func (n *Net) DialContextTCP(ctx context.Context, addr *net.TCPAddr) (*api.Conn, error) {
+	return n.DialContextTCPAddrPort(ctx, addr.AddrPort())
+}
+
+// DialTCPAddrPort connects to addr.
+func (n *Net) DialTCPAddrPort(addr netip.AddrPort) (*api.Conn, error) {
+	return n.DialContextTCPAddrPort(context.Background(), addr)
+}
+
+// DialTCP connects to addr.
+func (n *Net) DialTCP(addr *net.TCPAddr) (*api.Conn, error) {
+	return n.DialTCPAddrPort(addr.AddrPort())
+}
+
+// ListenTCPAddrPort listens on addr. Unlike in package net, 0.0.0.0 accepts only IPv4.
+func (n *Net) ListenTCPAddrPort(addr netip.AddrPort) (*api.Listener, error) {
+	c := api.ListenConfig{Net: n.net, KeepAlive: noKeepAlive}
+	return as[*api.Listener](c.Listen(context.Background(), listenNetwork("tcp", addr), text(addr)))
+}
+
+// ListenTCP is like [Net.ListenTCPAddrPort].
+func (n *Net) ListenTCP(addr *net.TCPAddr) (*api.Listener, error) {
+	return n.ListenTCPAddrPort(addr.AddrPort())
+}
+
+// DialUDPAddrPort opens a UDP socket that is bound to laddr and connected to raddr. Either may be
+// zero, and laddr may have only a port.
+func (n *Net) DialUDPAddrPort(laddr, raddr netip.AddrPort) (*api.PacketConn, error) {
+	if raddr == (netip.AddrPort{}) {
+		return n.ListenUDPAddrPort(laddr)
+	}
+	if !laddr.IsValid() && laddr.Port() != 0 {
+		laddr = netip.AddrPortFrom(netip.IPv4Unspecified(), laddr.Port()) // for either family
+	}
+	d := api.Dialer{Net: n.net, LocalAddr: laddr}
+	return as[*api.PacketConn](d.Dial("udp", text(raddr)))
+}
+
+// DialUDP is like [Net.DialUDPAddrPort]. Either address may be nil.
+func (n *Net) DialUDP(laddr, raddr *net.UDPAddr) (*api.PacketConn, error) {
+	return n.DialUDPAddrPort(laddr.AddrPort(), raddr.AddrPort())
+}
+
+// ListenUDPAddrPort opens a UDP socket that is bound to laddr. Unlike in package net, 0.0.0.0
+// receives only IPv4.
+func (n *Net) ListenUDPAddrPort(laddr netip.AddrPort) (*api.PacketConn, error) {
+	return as[*api.PacketConn](n.net.ListenPacket(listenNetwork("udp", laddr), text(laddr)))
+}
+
+// ListenUDP is like [Net.ListenUDPAddrPort].
+func (n *Net) ListenUDP(laddr *net.UDPAddr) (*api.PacketConn, error) {
+	return n.ListenUDPAddrPort(laddr.AddrPort())
+}
+
+// listenNetwork restricts "tcp" or "udp" to IPv4 if addr is of that family.
+func listenNetwork(protocol string, addr netip.AddrPort) string {
+	if addr.Addr().Unmap().Is4() {
+		return protocol + "4"
+	}
+	return protocol
+}
+
+// text formats addr for the net API, as ":port" if it has no IP address.
+func text(addr netip.AddrPort) string { return net.UDPAddrFromAddrPort(addr).String() }
+
+// as converts a result of the net API to its concrete type, which is nil after an error.
+func as[T any](v any, err error) (T, error) {
+	t, _ := v.(T)
+	return t, err
+}
