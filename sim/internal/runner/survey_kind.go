@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/contract/simresult"
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
@@ -20,26 +21,26 @@ const shortestTimer = 50 * time.Microsecond
 
 // classify returns the kind of a failure with these minimal decisions, or "" if they don't show it.
 // It also returns the decisions, with the shortest stalls that still cause the failure.
-func classify(s *shrinker, ds []decision.Decision) (outcome, []decision.Decision) {
+func classify(s *shrinker, ds []decision.Decision) (simresult.Outcome, []decision.Decision) {
 	switch {
 	case slices.ContainsFunc(ds, decision.Decision.IsProgramsSplit):
-		return outcomeSplit, ds
+		return simresult.Split, ds
 	case decision.LongestStall(ds) == 0:
 		return "", ds
 	case s.hasBubble: // there a stall either takes no time, or has to outlast the delay of a link
-		return outcomeRace, ds
+		return simresult.Race, ds
 	}
 	ds, done := decision.ShortenStalls(ds, s)
 	switch {
 	case decision.LongestStall(ds) < shortestTimer:
-		return outcomeRace, ds
+		return simresult.Race, ds
 	case done:
-		return outcomeTimed, ds
+		return simresult.Timed, ds
 	}
 	return "", ds
 }
 
-// pauseText returns the line that ends the cause of a failure of the kind outcomeTimed.
+// pauseText returns the line that ends the cause of a failure of the kind simresult.Timed.
 func pauseText(ds []decision.Decision) string {
 	return fmt.Sprintf("it fails only if one of these is a pause of about %v, during which a sleep, timeout or ticker expires",
 		decision.LongestStall(ds).Round(shortestTimer))
@@ -47,17 +48,17 @@ func pauseText(ds []decision.Decision) string {
 
 // section returns the section of the summary that lists f. ofTest is the outcome of its test, and
 // seeds is how many have run.
-func (f Failure) section(ofTest outcome, seeds int) outcome {
-	isTimeout := f.kind == outcomeTimed && f.Signature.isPanicOfTest() // many tests give up by a panic
+func (f Failure) section(ofTest simresult.Outcome, seeds int) simresult.Outcome {
+	isTimeout := f.kind == simresult.Timed && f.Signature.isPanicOfTest() // many tests give up by a panic
 	switch {
 	case f.constantLeak:
-		return outcomeLeak
+		return simresult.Leak
 	case f.Signature.isCrash() && !isTimeout:
-		return outcomeCrash
+		return simresult.Crash
 	case f.Signature.isLeak() && (f.excuse != "" || seeds > 1): // one seed can't rule out a constant leak
-		return outcomeCrash
+		return simresult.Crash
 	case f.Signature.isDataRace():
-		return outcomeRace
+		return simresult.Race
 	case f.excuse != "":
 		return f.excuse.outcome()
 	case f.kind != "":
