@@ -57,7 +57,10 @@ func (h *Host) joinSearch(c *Config, dev hal.Device, faults wrap.Faults) {
 		search.Seeded(name, c.seedFor(dev))
 	}
 	linkDelay := 2 * c.test.link.Faults.Delay // the peer's frames take as long
-	h.reportFaults = func(f wrap.Faults) { search.Faulty(roundTripDelay(f)+linkDelay, hasOwnSeed) }
+	linkLoses := c.test.losses != nil || c.test.link.Faults.Drop > 0
+	h.reportFaults = func(f wrap.Faults) {
+		search.Faulty(roundTripDelay(f)+linkDelay, hasOwnSeed, f.Drop > 0 || f.Corrupt > 0 || linkLoses)
+	}
 	if injectsFaults(c.Faults) || c.test.hasLink() {
 		h.reportFaults(faults)
 	}

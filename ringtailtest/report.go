@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/internal/base/testcmd"
+	"github.com/ringtail-net/ringtail/internal/contract/seeded"
 )
 
 // explainFailure logs the report if t has failed. t is the parent of the run's bubble, so that a
@@ -16,7 +17,8 @@ func (n *Network) explainFailure(t *testing.T) {
 	}
 }
 
-// report says what the network has done in a run that has failed, and how to repeat that run.
+// report says what the network has done in a run that has failed, and how to repeat that run. It
+// also tells the search, if there is one.
 func (n *Network) report() string {
 	n.mu.Lock()
 	names := n.names
@@ -27,11 +29,33 @@ func (n *Network) report() string {
 	} else {
 		text += "No packet was sent before the failure.\n"
 	}
-	if !isSearch() { // the search prints a command of its own
-		command := testcmd.Line(testcmd.BuildFlags(), testcmd.Pattern(n.t.Name()))
-		text += "To repeat this run, in the directory of the test:\n" + indent(command+"\n")
+	if isSearch() { // it prints a command of its own
+		lost, cut := n.trace.evidence(names)
+		n.tellSearch(seeded.Link{Test: n.t.Name(), Description: n.path.description, Lost: lost, Cut: cut})
+		return text
 	}
-	return text
+	command := testcmd.Line(testcmd.BuildFlags(), testcmd.Pattern(n.t.Name()))
+	return text + "To repeat this run, in the directory of the test:\n" + indent(command+"\n")
+}
+
+// joinSearch describes the link to the search of -sim.all, if there is one. It is all that the search
+// learns if another goroutine than the test's own panics.
+func (n *Network) joinSearch() {
+	n.search = seeded.Search.Load()
+	link := seeded.Link{Test: n.t.Name(), Description: n.path.description}
+	if n.path.faults.Drop > 0 || n.path.faults.Corrupt > 0 {
+		link.Lost = "perhaps a packet that the link has lost"
+	}
+	if n.path.split {
+		link.Cut = "perhaps a message that has arrived in parts"
+	}
+	n.tellSearch(link)
+}
+
+func (n *Network) tellSearch(link seeded.Link) {
+	if n.search != nil {
+		n.search.OnLink(link)
+	}
 }
 
 func indent(text string) (indented string) {

@@ -2,6 +2,7 @@ package ringtailtest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -12,32 +13,60 @@ import (
 )
 
 // text returns a table of the last packets of the trace, or "" if there are none. names has the name of
-// each station. The trace has stopped, or the test has failed.
+// each station. It stops the trace.
 func (t *trace) text(names []string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.hasStopped(time.Now())
+	if t.end.IsZero() { // by a panic or a hang
+		t.end = time.Now()
+	}
 	if len(t.packets) == 0 {
 		return ""
 	}
-	var b strings.Builder
-	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	last := t.packets[max(len(t.packets)-tracedPackets, 0):]
+	last, text, verdict := t.last(), "", "has failed by now"
 	if earlier := t.total.added - len(last); earlier > 0 {
-		fmt.Fprintf(table, "(%d earlier packets; with those below, %d were lost)\n", earlier, t.total.lost)
-	}
-	since := func(at time.Time) string { return fmt.Sprintf("%.6fs", at.Sub(t.start).Seconds()) }
-	for _, p := range last {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", since(p.sent), p.id.flow.text(names), p.fateText(t.end), p.contentText())
+		text = fmt.Sprintf("(%d earlier packets; with those below, %d were lost)\n", earlier, t.total.lost)
 	}
 	if t.isClean {
-		fmt.Fprintf(table, "%s\tthe test has ended\n", since(t.end))
-	} else {
-		fmt.Fprintf(table, "%s\tthe test has failed by now\n", since(t.end))
+		verdict = "has ended"
 	}
-	table.Flush()
+	return text + t.table(last, names) + t.timeText(t.end) + "  the test " + verdict + "\n"
+}
+
+// evidence is text for the summary of a search, which has room for only a few packets. It describes
+// the losses and the cuts, each by "" if there were none.
+func (t *trace) evidence(names []string) (lost, cut string) {
+	const shown = 4 // even, so that the parts of a segment stay together
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	describe := func(count int, format string, isShown func(packet) bool) string {
+		if count == 0 {
+			return ""
+		}
+		text := fmt.Sprintf(format, count)
+		some := slices.DeleteFunc(slices.Clone(t.last()), func(p packet) bool { return !isShown(p) })
+		if len(some) == 0 {
+			return text
+		}
+		return text + ", most recently:\n" + indent(t.table(some[max(len(some)-shown, 0):], names))
+	}
+	return describe(t.total.lost, "perhaps a lost packet; before the failure, the network lost %d", func(p packet) bool { return p.harm != "" }),
+		describe(t.total.cut, "perhaps a message that arrived in parts; before the failure, the link cut %d", func(p packet) bool { return p.part != 0 })
+}
+
+func (t *trace) last() []packet { return t.packets[max(len(t.packets)-tracedPackets, 0):] }
+
+func (t *trace) table(packets []packet, names []string) string {
+	var b strings.Builder
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	for _, p := range packets {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.timeText(p.sent), p.id.flow.text(names), p.fateText(t.end), p.contentText())
+	}
+	w.Flush()
 	return b.String()
 }
+
+func (t *trace) timeText(at time.Time) string { return fmt.Sprintf("%.6fs", at.Sub(t.start).Seconds()) }
 
 // text returns the sender and the receiver.
 func (f flow) text(names []string) string {

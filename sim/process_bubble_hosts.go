@@ -37,12 +37,13 @@ const (
 // bubbleHosts follows the hosts in a test's own bubble, and finds the deadlocks that their
 // keep-alives hide from Go. Like an [ownBubble], it is hidden from the race detector.
 type bubbleHosts struct {
-	newest     *bubbleHost
-	idle       []seeded.Conns // of each host, from when findDeadlock first found them idle
-	hasFaults  bool           // a host has been given faults, and the search has chosen its seed
-	hasOwnSeed bool           // a host has been given faults, and the test has chosen its seed
-	maxDelay   time.Duration  // the most that the faults of one host have added to a round trip
-	deadlocked func()         // does not return
+	newest      *bubbleHost
+	idle        []seeded.Conns // of each host, from when findDeadlock first found them idle
+	hasFaults   bool           // a host has been given faults, and the search has chosen its seed
+	hasOwnSeed  bool           // a host has been given faults, and the test has chosen its seed
+	losesFrames bool           // the faults of a host can lose frames
+	maxDelay    time.Duration  // the most that the faults of one host have added to a round trip
+	deadlocked  func()         // does not return
 }
 
 type bubbleHost struct {
@@ -62,8 +63,13 @@ func noteHostSeed(name string, seed uint64) {
 	runner.NoteHostSeed(fmt.Sprintf("%s: Seed: %d", name, seed))
 }
 
+func noteLink(link seeded.Link) {
+	defer process.Leave()() // a system call of the process would wake some of its goroutines
+	runner.NoteLink(link)
+}
+
 //go:norace
-func (s *bubbleHosts) noteFaults(delay time.Duration, hasOwnSeed bool) {
+func (s *bubbleHosts) noteFaults(delay time.Duration, hasOwnSeed, losesFrames bool) {
 	s.maxDelay = max(s.maxDelay, delay)
 	switch {
 	case hasOwnSeed && !s.hasOwnSeed:
@@ -72,6 +78,11 @@ func (s *bubbleHosts) noteFaults(delay time.Duration, hasOwnSeed bool) {
 	case !hasOwnSeed && !s.hasFaults:
 		s.hasFaults = true
 		runner.NoteHostFaults(hasOwnSeed)
+	}
+	if losesFrames && !s.losesFrames {
+		s.losesFrames = true
+		defer process.Leave()()
+		runner.NoteHostLosses()
 	}
 }
 

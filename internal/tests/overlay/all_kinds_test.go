@@ -79,7 +79,7 @@ const (
 
 func TestSummaryTellsKindsApart(t *testing.T) {
 	m := copyKinds(t)
-	r := m.run(t, searchKinds)
+	r := m.run(t, searchKinds+" -skip Cause")
 	const (
 		brief     = `for 1µs, in .*\n    to repeat`
 		stuck     = `: a goroutine is stuck for ever in `
@@ -135,6 +135,32 @@ func TestSummaryTellsKindsApart(t *testing.T) {
 	r = m.run(t, searchKinds+" -run 'FineHelper|LeakFeed' -sim.runs=8")
 	if r.want(t, "AllTestsTogether", "pass", ""); r.exit != 0 {
 		t.Errorf("the summary is:\n%s", r.stderr)
+	}
+}
+
+func TestSummaryKeepsToTheEvidence(t *testing.T) {
+	r := copyKinds(t).run(t, searchKinds+" -run Cause -sim.runs=8")
+	const (
+		cut     = `/split, whose link .*cuts each TCP segment(?s:.*)arrived in parts`
+		parts   = `.*\n.*cut 1/2 +hex 00.*\n.*cut 2/2.*07\n`
+		guesses = `(?i)lost|order of a map`
+	)
+	for _, c := range []struct{ test, want, wrong string }{
+		{"TestCauseCut", cut + parts, guesses},
+		{"TestCauseCutHangs", `did not end within Link.Timeout\n.*` + cut + parts, guesses},
+		{"TestCauseCutCrashes", cut, guesses},
+		{"TestCauseLoss", `in TestCauseLoss, whose link has drop=30%(?s:.*)LOST +SYN`, `in parts|every seed`},
+		{"TestCauseNone", `every seed fails`, guesses},
+		{"TestCauseChance", `order of a map`, `(?i)lost`},
+		{"TestCauseSubtest", `in TestCauseSubtest/bad\n`, guesses},
+		{"TestCauseAfterALink", `always\n +in 8 of 8`, `link`},
+		{"TestCausePanicOfSubtest", `in TestCausePanicOfSubtest/bad\n`, guesses},
+		{"TestCauseCallers", `in shop.\(\*Account\).Withdraw, called from cause_test.go:\d+, from cause_test.go:\d+\n`, `in parts`},
+	} {
+		text := entryOf(r.stderr, c.test).text
+		if !regexp.MustCompile(c.want).MatchString(text) || regexp.MustCompile(c.wrong).MatchString(text) {
+			t.Errorf("%s: want %q without %q, got:\n%s", c.test, c.want, c.wrong, text)
+		}
 	}
 }
 

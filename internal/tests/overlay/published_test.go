@@ -114,6 +114,16 @@ func TestPublishedFlakyTestsAreFound(t *testing.T) {
 	}
 }
 
+// The test sleeps too briefly, and the seed that shows it also splits some correct reads.
+func TestPublishedSplitIsNoCauseOfAShortSleep(t *testing.T) {
+	const test = "TestTCPServerWithConcurrentConnections"
+	m := download(t, "github.com/simonvetter/modbus@v1.6.4")
+	r := m.test(t, m.ringtail, "sim test -sim.all -sim.date=2027-03-31 -run ^"+test+"$")
+	if e := entryOf(r.stderr, test); !strings.HasPrefix(e.heading, sleeps) || strings.Contains(e.text, "returns only") {
+		t.Errorf("the summary is:\n%s", r.stderr)
+	}
+}
+
 // Many tests of these modules take one read for one message, but the modules themselves don't.
 func TestPublishedReadsOfTestsAreExcused(t *testing.T) {
 	for _, c := range []struct{ module, packages string }{

@@ -27,6 +27,9 @@ func Shrink(all []Decision, p Program) (s Shrunk) {
 	if m := (minimizer{least, p.Fails, p.More}); done && m.skipFaults() {
 		least, done = minimize(m.list, p.Fails, p.More)
 	}
+	if m := (minimizer{least, p.Fails, p.More}); done && m.unsplit() {
+		least, done = minimize(m.list, p.Fails, p.More)
+	}
 	if done && slices.ContainsFunc(least, Decision.isDrawn) {
 		least, done = minimizeJitter(least, p)
 	}

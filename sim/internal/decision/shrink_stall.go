@@ -79,6 +79,38 @@ func stallsByLine(ds []Decision) (groups [][]int) {
 	return groups
 }
 
+// maxVisitsPerRead is how often one read of a socket may visit its line.
+const maxVisitsPerRead = 3
+
+// unsplit leaves out the split reads that only keep the numbers of later stalls, and reports whether
+// there were any. A split makes the program read once more, so without it a stall at that line has to
+// come at an earlier visit.
+func (m *minimizer) unsplit() (changed bool) {
+	for i := len(m.list) - 1; i >= 0; i = min(i, len(m.list)) - 1 {
+		for visits := uint64(1); visits <= maxVisitsPerRead; visits++ {
+			if ds, ok := withoutSplit(m.list, i, visits); ok && m.try(ds) {
+				changed = true
+				break
+			}
+		}
+	}
+	return changed
+}
+
+// withoutSplit returns a copy of ds without the split i, in which the later stalls at its line come
+// so many visits earlier. It reports false if that is no split, or if there are no such stalls.
+func withoutSplit(ds []Decision, i int, visits uint64) (_ []Decision, ok bool) {
+	split := ds[i]
+	ds = slices.Delete(slices.Clone(ds), i, i+1)
+	for j, d := range ds {
+		if d.IsStall() && split.splitsAt(d.visit) && d.when >= split.when && d.visit.Number > visits {
+			ds[j].visit.Number -= visits
+			ok = true
+		}
+	}
+	return ds, ok
+}
+
 // briefStall lets the other goroutines go first, but outlasts no sleep or timeout.
 const briefStall = time.Microsecond
 

@@ -35,6 +35,30 @@ func (c childResult) log() string {
 	return strings.TrimSpace(strings.ReplaceAll(testingLine.ReplaceAllString(output, ""), "\n    ", "\n"))
 }
 
+// runningTest matches the line that package testing prints when another test begins to log.
+var runningTest = regexp.MustCompile(`^=== (?:RUN|NAME|CONT) +(\S+)`)
+
+// failedTest returns the full name of the test or subtest that has logged the first error or has
+// panicked, or "" if the output doesn't tell.
+func (c childResult) failedTest() (name string) {
+	output := c.seedOutput()
+	if c.last.firstError == "" {
+		isPanic := c.last.crash != "" || c.hasPanicked()
+		if all := subtestLine.FindAllStringSubmatch(output, -1); len(all) > 0 && isPanic && all[len(all)-1][1] == "FAIL" {
+			return all[len(all)-1][2] + "/" + all[len(all)-1][3] // a panic reports its test last
+		}
+		return ""
+	}
+	for line := range strings.Lines(output) {
+		if m := runningTest.FindStringSubmatch(line); m != nil {
+			name = m[1]
+		} else if strings.TrimSpace(line) == c.last.firstError {
+			return name
+		}
+	}
+	return ""
+}
+
 // reportLines returns the lines of the last seed's output that begin with a prefix, apart from their indentation.
 func (c childResult) reportLines(prefix string) (lines []string) {
 	for line := range strings.Lines(c.seedOutput()) {

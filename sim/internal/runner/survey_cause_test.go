@@ -48,10 +48,12 @@ func TestCauseNamesTheFaultsOfHosts(t *testing.T) {
 		want bool
 	}{
 		"no faults":                  {func() {}, false},
-		"faults":                     {func() { NoteHostFaults(false) }, true},
-		"faults with their own seed": {func() { NoteHostFaults(true) }, true},
+		"faults":                     {func() { NoteHostFaults(false); NoteHostLosses() }, true},
+		"faults that lose nothing":   {func() { NoteHostFaults(false) }, false},
+		"faults with their own seed": {func() { NoteHostFaults(true); NoteHostLosses() }, true},
 		"faults in an earlier bubble": {func() {
 			NoteHostFaults(true)
+			NoteHostLosses()
 			NoteBlindSpots(FixedSeeds)
 			NoteOwnBubble()
 		}, false},
@@ -64,7 +66,7 @@ func TestCauseNamesTheFaultsOfHosts(t *testing.T) {
 				failAfterPreemption(t)
 				return
 			}
-			if cause := surveyOneSeed(t).Cause; slices.Contains(cause, unlistedFaults) != c.want {
+			if cause := surveyOneSeed(t).Cause; slices.Contains(cause, unlistedLosses) != c.want {
 				t.Errorf("the cause is %q", cause)
 			}
 		})

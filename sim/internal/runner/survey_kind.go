@@ -23,7 +23,8 @@ const shortestTimer = 50 * time.Microsecond
 // It also returns the decisions, with the shortest stalls that still cause the failure.
 func classify(s *shrinker, ds []decision.Decision) (simresult.Outcome, []decision.Decision) {
 	switch {
-	case slices.ContainsFunc(ds, decision.Decision.IsProgramsSplit):
+	// Beside a stall, a split proves nothing: it may only keep the number of a visit at another line.
+	case slices.ContainsFunc(ds, decision.Decision.IsProgramsSplit) && decision.LongestStall(ds) == 0:
 		return simresult.Split, ds
 	case decision.LongestStall(ds) == 0:
 		return "", ds
