@@ -72,8 +72,8 @@ func ExampleLibOS_Close() {
 	lib.Close(qd)
 	c, err := lib.Wait(context.Background(), pop)
 	fmt.Println(err, errors.Is(c.Err, syscall.ECANCELED))
-	fmt.Println(lib.Close(qd))
+	fmt.Println(errors.Is(lib.Close(qd), syscall.EBADF))
 	// Output:
 	// <nil> true
-	// close QD 1: bad file descriptor
+	// true
 }

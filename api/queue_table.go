@@ -1,6 +1,34 @@
 package api
 
-import "math"
+import (
+	"math"
+	"math/bits"
+	"sync/atomic"
+	"time"
+
+	"github.com/ringtail-net/ringtail/internal/base/hrtimer"
+)
+
+// realLibOSes counts the LibOSes of the process that run in real time.
+var realLibOSes atomic.Uint32
+
+// newLibOSCounter returns the counter of the LibOSes that l will share a transport with. In virtual
+// time each transport has its own, because a run must not depend on the runs before it.
+func (l *LibOS) newLibOSCounter() *atomic.Uint32 {
+	if l.sequencer != nil || hrtimer.IsVirtual(time.Now()) {
+		return new(atomic.Uint32)
+	}
+	return &realLibOSes
+}
+
+// chooseGenerations makes the descriptors and tokens of a new LibOS differ from those of the others
+// that counter has counted. Generations advance with use, so the reversed bits start them far apart.
+func (l *LibOS) chooseGenerations(counter *atomic.Uint32) {
+	l.libOSes = counter
+	position := bits.Reverse32(counter.Add(1) - 1)
+	l.queues.StartAt(position)
+	l.tokens.first = Token(position) << 32
+}
 
 // A tokenTable maps tokens to completions. It reuses the most recently freed row first, because
 // that row is still in the CPU's cache.
@@ -9,14 +37,15 @@ import "math"
 // which counts the earlier uses of that index, so that a token is not reused for a long time.
 // Lookup, insertion and removal take constant time.
 type tokenTable struct {
-	rows []completion
-	free uint32 // 1-based index of the first free row, or 0; completion.n links the free rows
+	rows  []completion
+	free  uint32 // 1-based index of the first free row, or 0; completion.n links the free rows
+	first Token  // the generation of a new row
 }
 
 // add returns the completion of a new token. The pointer is valid until the next add.
 func (t *tokenTable) add(qd QD, opcode Opcode) *completion {
 	if t.free == 0 {
-		t.rows = append(t.rows, completion{})
+		t.rows = append(t.rows, completion{id: t.first})
 		t.free = uint32(len(t.rows))
 	}
 	e := &t.rows[t.free-1]
