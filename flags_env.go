@@ -16,7 +16,7 @@ import (
 //
 // [Open] then warns of each RINGTAIL_ variable of the process that lookup reports and that is no
 // setting. A program that reads such a variable itself can hide it from lookup. RINGTAIL_DEBUG gets
-// no warning, because programs pass it to package debug.
+// no warning, because programs pass it to debug.Serve.
 //
 // After FromEnv, a host without a Logger writes its warnings to standard error: see [Config].Logger.
 func (c *Config) FromEnv(lookup func(string) (string, bool)) error {

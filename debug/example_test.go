@@ -33,23 +33,7 @@ func Example() {
 	// tcp  LISTEN  0       0       127.0.0.1:80  *:*   -    -     -        -
 }
 
-// serveDebug serves the state of a host on a Unix socket, until the caller closes the server.
-func serveDebug(host *ringtail.Host, path string) (*http.Server, error) {
-	ln, err := debug.Listen("unix:" + path) // only this user can connect
-	if err != nil {
-		return nil, err
-	}
-	mux := http.NewServeMux()
-	mux.Handle("/", debug.Handler(host))
-	mux.Handle("/metrics", debug.Metrics(host)) // for Prometheus
-	mux.Handle("/dump", debug.Dump(host))       // for ringtail dump
-	mux.Handle("/faults", debug.Faults(host))   // for ringtail faults
-	server := &http.Server{Handler: mux}
-	go server.Serve(ln)
-	return server, nil
-}
-
-func ExampleListen() {
+func ExampleServe() {
 	host, err := ringtail.Open(ringtail.Config{Name: "shop"})
 	if err != nil {
 		log.Fatal(err)
@@ -61,11 +45,11 @@ func ExampleListen() {
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "shop.sock")
-	server, err := serveDebug(host, path)
+	stop, err := debug.Serve(host, path)
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer server.Close()
+	defer stop()
 
 	c, err := net.Dial("unix", path)
 	if err != nil {

@@ -1,19 +1,13 @@
 package examples_test
 
 import (
-	"context"
-	"io"
-	"net"
-	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/ringtail-net/ringtail"
-	"github.com/ringtail-net/ringtail/debug"
 )
 
-// The functions of this file are those of docs/guides/libraries.md, "Fit a host into your program".
+// The function of this file is that of docs/guides/libraries.md, "Fit a host into your program".
 
 func configure(cfg *ringtail.Config, get func(key string) string) error {
 	return cfg.FromEnv(func(name string) (string, bool) {
@@ -29,41 +23,5 @@ func TestConfigure(t *testing.T) {
 	}
 	if cfg.HAL != "tap:rt0" || len(cfg.Addrs) != 2 || cfg.Limits.Conns != 7 || cfg.MTU != 1400 {
 		t.Errorf("the configuration is %+v", cfg)
-	}
-}
-
-func listenForSS(host *ringtail.Host, path string) (io.Closer, error) {
-	ln, err := debug.Listen("unix:" + path)
-	if err != nil {
-		return nil, err
-	}
-	go http.Serve(ln, debug.Handler(host))
-	return ln, nil
-}
-
-func TestListenForSS(t *testing.T) {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	host, err := ringtail.Open(ringtail.Config{})
-	check(err)
-	defer host.Close()
-	_, err = host.Net().Listen("tcp", ":4321")
-	check(err)
-	path := filepath.Join(t.TempDir(), "s")
-	ln, err := listenForSS(host, path)
-	check(err)
-	defer ln.Close()
-
-	dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", path) }
-	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	resp, err := client.Get("http://localhost/")
-	check(err)
-	defer resp.Body.Close()
-	if body, err := io.ReadAll(resp.Body); !strings.Contains(string(body), ":4321") {
-		t.Errorf("the listener is missing: %v\n%s", err, body)
 	}
 }

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail"
+	"github.com/ringtail-net/ringtail/debug"
 )
 
 func main() {
@@ -52,13 +53,11 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer host.Close()
-	if path := os.Getenv("RINGTAIL_DEBUG"); path != "" {
-		debugServer, err := serveDebug(host, path)
-		if err != nil {
-			return err
-		}
-		defer debugServer.Close()
+	stopDebug, err := debug.Serve(host, os.Getenv("RINGTAIL_DEBUG"))
+	if err != nil {
+		return err
 	}
+	defer stopDebug()
 	if *metrics != "" {
 		metricsServer, err := serveMetrics(host, *metrics, out)
 		if err != nil {

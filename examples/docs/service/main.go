@@ -19,6 +19,7 @@ import (
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/debug"
 )
 
 func main() {
@@ -32,6 +33,11 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
+	stopDebug, err := debug.Serve(host, os.Getenv("RINGTAIL_DEBUG")) // for ringtail ss, if it's set
+	if err != nil {
+		log.Fatal(errors.Join(err, host.Close()))
+	}
+	defer stopDebug()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal kills
 	starting, cancel := context.WithTimeout(ctx, 30*time.Second)

@@ -27,6 +27,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/stack"
 )
 
@@ -50,6 +51,9 @@ type Config struct {
 	// Counters returns them for /metrics, which needs no connections. Nil: Stats.
 	Counters func() stack.Stats
 
+	// QueueStats returns the counters of the queue API, for /metrics. Nil: they are left out.
+	QueueStats func() api.Stats
+
 	// Idle is the time without a byte in either direction after which a connection is
 	// dropped. Zero: five minutes.
 	Idle time.Duration
@@ -67,6 +71,7 @@ type Config struct {
 // other.
 type Services struct {
 	stats, counters func() stack.Stats
+	queueStats      func() api.Stats
 	idle            time.Duration
 	ports           int // PortOffset
 	log             *slog.Logger
@@ -78,7 +83,7 @@ type Services struct {
 
 // New returns services. ServeQueues or ServeNet serves them.
 func New(c Config) *Services {
-	s := &Services{stats: c.Stats, counters: c.Counters, idle: c.Idle, ports: c.PortOffset, log: c.Logger}
+	s := &Services{stats: c.Stats, counters: c.Counters, queueStats: c.QueueStats, idle: c.Idle, ports: c.PortOffset, log: c.Logger}
 	if s.stats == nil {
 		s.stats = func() stack.Stats { return stack.Stats{} }
 	}

@@ -5,29 +5,11 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/debug"
 )
-
-// serveDebug serves the state of a host on a Unix socket, for ringtail ss, dump and faults, until
-// the caller closes the server. The path may begin with "unix:".
-func serveDebug(host *ringtail.Host, path string) (*http.Server, error) {
-	ln, err := debug.Listen("unix:" + strings.TrimPrefix(path, "unix:")) // only this user can connect
-	if err != nil {
-		return nil, err
-	}
-	mux := http.NewServeMux()
-	mux.Handle("/", debug.Handler(host))
-	mux.Handle("/metrics", debug.Metrics(host))
-	mux.Handle("/dump", debug.Dump(host))
-	mux.Handle("/faults", debug.Faults(host))
-	server := &http.Server{Handler: mux}
-	go server.Serve(ln)
-	return server, nil
-}
 
 // serveMetrics serves /metrics until the caller closes the server. Anyone who reaches the port can
 // read it, so don't add the other handlers of package debug.
