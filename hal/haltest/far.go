@@ -10,8 +10,8 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 )
 
-// FarDevice returns a Far that uses a device at the other end. It implements [FarMeta]. The cleanup of t closes the
-// device.
+// FarDevice returns a Far that uses a device at the other end. It implements [FarMeta] and io.Closer. The cleanup of
+// t closes the device.
 func FarDevice(t testing.TB, dev hal.Device) Far {
 	t.Helper()
 	s, err := hal.NewSleeper(dev)
@@ -30,10 +30,11 @@ func FarDevice(t testing.TB, dev hal.Device) Far {
 		s.Close()
 		dev.Close()
 	})
-	return &farDevice{sleeper: s, in: in, tx: tx, chain: make([]hal.Frame, dev.Info().MaxChain)}
+	return &farDevice{dev: dev, sleeper: s, in: in, tx: tx, chain: make([]hal.Frame, dev.Info().MaxChain)}
 }
 
 type farDevice struct {
+	dev     hal.Device
 	sleeper hal.Sleeper
 	in      *inbox // only the goroutine in Recv uses it
 
@@ -41,6 +42,8 @@ type farDevice struct {
 	tx    hal.TxQueue
 	chain []hal.Frame
 }
+
+func (f *farDevice) Close() error { return f.dev.Close() }
 
 func (f *farDevice) Send(packet []byte) error { return f.SendMeta(packet, hal.Meta{}) }
 

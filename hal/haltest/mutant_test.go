@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -153,6 +154,21 @@ func retriesLongPackets() mutant {
 	return m
 }
 
+// withoutFarEnd returns a mutant whose Rx returns the errors of fail while it is alone on its wire.
+func withoutFarEnd(fail func(call int) error) mutant {
+	calls := 0
+	return onRx(func(q hal.RxQueue, fs []hal.Frame) (int, error) {
+		if farEnd.Peers() > 0 {
+			return q.Rx(fs)
+		}
+		calls++
+		return 0, fail(calls)
+	})
+}
+
+// farEnd tells whether the far end of the current mutant is still there.
+var farEnd interface{ Peers() int }
+
 // mutants have the name of the rule that has to detect them. A comma begins the name of a variant.
 var mutants = map[string]mutant{
 	"info":        {info: func(i hal.Info) hal.Info { i.Loans = 0; return i }},
@@ -204,6 +220,13 @@ var mutants = map[string]mutant{
 			fs[0].Meta.GSOSize++
 		}
 		return n, err
+	}),
+	"close-far-end,refused": withoutFarEnd(func(int) error { return syscall.ECONNREFUSED }),
+	"close-far-end,transient": withoutFarEnd(func(call int) error {
+		if call == 1 {
+			return errors.New("no peer")
+		}
+		return nil
 	}),
 	"too-long,retried": retriesLongPackets(),
 	"close-sockets":    {queue: func(rx hal.RxQueue, tx hal.TxQueue) (hal.RxQueue, hal.TxQueue) { return leakyRx{rx}, tx }},
@@ -305,6 +328,7 @@ func TestMutant(t *testing.T) {
 		}
 		m := m
 		m.Device = a
+		farEnd, _ = hal.As[interface{ Peers() int }](a)
 		return haltest.Link{Dev: &m, Far: haltest.FarDevice(t, b)}
 	})
 }

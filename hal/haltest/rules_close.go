@@ -3,9 +3,12 @@ package haltest
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"sync"
+	"syscall"
+	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
 )
@@ -133,6 +136,33 @@ var closeRules = []rule{
 		},
 	},
 	{
+		name: "close-far-end",
+		text: "The device outlives a far end that isn't there, unless that ends its link for good. A host closes a device whose Rx fails, so count and skip errors such as ECONNREFUSED.",
+		run: func(l *lab) {
+			if far, ok := l.far.(io.Closer); ok {
+				l.must(far.Close())
+			} else if l.far != nil {
+				l.Skip("needs to take the far end away, and Link.Far is no io.Closer")
+			}
+			for seq := range 2 * window {
+				sendErr := l.send(seq, minPacket)
+				time.Sleep(time.Millisecond) // for an ICMP error; if it's late, the next round sees it
+				_, rxErr := l.in.poll()
+				if err := errors.Join(sendErr, rxErr); isUnreachable(err) {
+					l.Fatalf("without a far end: %v", err)
+				}
+				if rxErr != nil {
+					if _, again := l.in.poll(); again == nil {
+						l.Fatalf("without a far end, Rx fails although the device still works: %v", rxErr)
+					}
+				}
+				if sendErr != nil || rxErr != nil { // such as the end of a stream
+					return
+				}
+			}
+		},
+	},
+	{
 		name: "close-beside",
 		text: "Close may be called while both queues are in use.",
 		run: func(l *lab) {
@@ -173,6 +203,11 @@ var closeRules = []rule{
 			wg.Wait()
 		},
 	},
+}
+
+// isUnreachable reports whether err says that a datagram has found no receiver, as the next one may.
+func isUnreachable(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
 // sockets returns the names of the queues' sockets and pipes, indexed by descriptor. It omits other
