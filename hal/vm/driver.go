@@ -74,7 +74,7 @@ func open(s hal.Spec) (hal.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.Device, err = newDevice(f, Config{Name: path, MAC: mac, MTU: s.Int("mtu", 0), CsumValid: true}); err != nil {
+	if d.Device, err = newDevice("vm", f, Config{Name: path, MAC: mac, MTU: s.Int("mtu", 0), CsumValid: true}); err != nil {
 		return nil, err
 	}
 	return d, nil

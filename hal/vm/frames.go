@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"crypto/rand"
 	"fmt"
-	"strings"
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/blocking"
 )
 
 // Frames reads and writes Ethernet frames, without their frame check sequence. One goroutine calls Read, and another
-// calls Write. An error of either is the end of the device.
+// calls Write. An error of either is the end of the device, so skip those that only mean that the
+// far end isn't there, such as ECONNREFUSED on a UDP socket.
 type Frames interface {
 	// Read waits for frames and returns them. The device copies them before it calls Read again. It drops and counts
 	// those shorter than 14 bytes or longer than 65,553.
@@ -27,7 +27,7 @@ type Frames interface {
 
 // Config describes a device of [New]. The zero value is valid.
 type Config struct {
-	Name string  // in logs and errors
+	Name string  // of your driver, in logs, errors and statistics; empty: "frames"
 	MAC  hal.MAC // of our end; zero: a random one
 	MTU  int     // longest IP packet to send, from 68 to 65520 bytes; 0: 1500
 
@@ -46,15 +46,15 @@ const (
 
 // New returns a device that carries the frames of f. The device owns f: Close closes it, and New does if it fails.
 func New(f Frames, c Config) (hal.Device, error) {
-	d, err := newDevice(f, c)
+	d, err := newDevice(cmp.Or(c.Name, "frames"), f, c)
 	if err != nil {
 		return nil, err
 	}
 	return d, nil
 }
 
-func newDevice(f Frames, c Config) (*blocking.Device, error) {
-	info := hal.Info{Driver: "vm", Name: c.Name, MAC: c.MAC, MTU: cmp.Or(c.MTU, defaultMTU)}
+func newDevice(driver string, f Frames, c Config) (*blocking.Device, error) {
+	info := hal.Info{Driver: driver, Name: c.Name, MAC: c.MAC, MTU: cmp.Or(c.MTU, defaultMTU)}
 	if c.MAC == (hal.MAC{}) {
 		rand.Read(info.MAC[1:])
 		info.MAC[0] = localMAC
@@ -68,10 +68,14 @@ func newDevice(f Frames, c Config) (*blocking.Device, error) {
 	}
 	if err != nil {
 		f.Close()
-		return nil, fmt.Errorf("vm: %w", err)
+		return nil, fmt.Errorf("%s: %w", driver, err)
+	}
+	name := driver
+	if c.Name != "" && c.Name != driver {
+		name += ":" + c.Name
 	}
 	d := blocking.NewDevice(info, blocking.Config{
-		Name: strings.TrimSuffix("vm:"+c.Name, ":"), Buffer: hal.EthernetHeaderLen + defaultMTU, Batch: batch,
+		Name: name, Buffer: hal.EthernetHeaderLen + defaultMTU, Batch: batch,
 	}, f)
 	go d.Fill(f.Read)
 	go d.Drain(f.Write)

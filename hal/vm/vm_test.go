@@ -224,6 +224,25 @@ func TestNew(t *testing.T) {
 	})
 }
 
+func TestNewHasItsOwnName(t *testing.T) {
+	for name, want := range map[string]string{"": "frames", "tunnel": "tunnel"} {
+		a, b := net.Pipe()
+		dev, err := New(pipe{a}, Config{Name: name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.Close()
+		rx, _, err := dev.Queue(0)
+		for ; err == nil; time.Sleep(time.Millisecond) {
+			_, err = rx.Rx(make([]hal.Frame, 1))
+		}
+		if driver := dev.Info().Driver; driver != want || !strings.HasPrefix(err.Error(), want+": ") {
+			t.Errorf("the driver is %q, and its error %q; want the name %q in both", driver, err, want)
+		}
+		dev.Close()
+	}
+}
+
 func TestNewRefuses(t *testing.T) {
 	for _, c := range []Config{{MTU: 67}, {MTU: 65521}, {MAC: hal.Broadcast}} {
 		a, _ := net.Pipe()
