@@ -102,6 +102,14 @@ var reports = []mistake{
 		k.send("a")
 		time.Sleep(50 * time.Minute)
 	})},
+	{"probes of a zero window", `"a+"( \(\d+ bytes\))?\n` + failed, once(func(t *testing.T, n *ringtailtest.Network) {
+		n.Host("server").Net().Listen("tcp", ":7")
+		c, err := n.Open(ringtail.Config{Name: "client", TCP: "gvisor"}).Net().Dial("tcp", "server:7")
+		check(t, err)
+		c.SetDeadline(time.Now().Add(time.Minute))
+		io.WriteString(c, strings.Repeat("a", 8<<20))
+		t.Fail()
+	})},
 	{"corrupted", lines(`CORRUPTED +UDP "a"`), sending(ringtailtest.Link{Faults: "corrupt=100%"}, "udp", "a")},
 	{"duplicated", lines(`duplicated, reordered +UDP "a"`), sending(ringtailtest.Link{Faults: "dup=100%,reorder=100%"}, "udp", "a")},
 	{"on its way", lines(`hasn't arrived +UDP "a"`), sending(ringtailtest.Link{Faults: "delay=1s"}, "udp", "a")},

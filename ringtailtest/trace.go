@@ -77,6 +77,7 @@ func (t *trace) watch(at step, frame []byte, now time.Time, fate *wrap.Fate) {
 	switch {
 	case h.isBareACK():
 		t.addACK(&h, frame, now, fate)
+	case at == atSender && t.isProbe(&h):
 	case at == atSender:
 		t.add(&h, frame, now).suffer(fate)
 	default:
@@ -149,6 +150,12 @@ func (t *trace) isRetransmission(h *header) bool {
 		t.sentTo[h.id.flow] = end
 	}
 	return isOld
+}
+
+// isProbe reports whether a segment only asks for an ACK. gVisor's TCP repeats the last sequence number
+// with a byte of garbage to probe a zero window, which would look like a retransmission of other data.
+func (t *trace) isProbe(h *header) bool {
+	return h.size == 1 && h.flags == ack && h.isTCP() && t.sentTo[h.id.flow] == h.endSeq()
 }
 
 // addACK appends a bare ACK that has come to harm. A series of them takes one line, because a test

@@ -10,7 +10,7 @@ import (
 )
 
 // The flags of TCP that a trace looks at.
-const fin, syn, rst = 0x01, 0x02, 0x04
+const fin, syn, rst, ack = 0x01, 0x02, 0x04, 0x10
 
 // A header is what a trace needs of a frame's headers.
 type header struct {

@@ -105,7 +105,7 @@ func (p *packet) fateText(end time.Time) string {
 
 // contentText returns the kind of the packet, and its data.
 func (p *packet) contentText() string {
-	const ack, unreachable = 0x10, 3
+	const unreachable = 3
 	switch proto := p.id.flow.proto; {
 	case proto == 0:
 		return fmt.Sprintf("a fragment of %d bytes", p.size)
