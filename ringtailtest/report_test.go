@@ -123,8 +123,17 @@ var reports = []mistake{
 		k.Conn, _ = k.client.Net().Dial("udp", "server:8")
 		k.send("a")
 	})},
-	{"only the last", `\(85 earlier.*\n(` + lines(`UDP "a"`) + `){15}` + lines(`UDP "z"`) + failed,
+	{"only the last", `:\n +… \(packets not shown: 85; .*\n(` + lines(`UDP "a"`) + `){15}` + lines(`UDP "z"`) + failed,
 		sending(near, "udp", strings.Split(strings.Repeat("a", 100)+"z", "")...)},
+	{"an earlier loss", lines(`LOST +UDP "x"`) + ` +… .*: 84; lost in the whole run: 1\)\n(` + lines(`UDP "a"`) + `){16}` + failed,
+		failAfter(near, "udp", func(_ *testing.T, k talk) {
+			k.client.SetFaults("drop=100%")
+			k.send("x")
+			k.client.SetFaults("off")
+			for range 100 {
+				k.send("a")
+			}
+		})},
 	{"only before the first failure", lines(`"before"`) + failed, failAfter(near, "tcp", func(t *testing.T, k talk) {
 		k.send("before")
 		t.Error("the first")

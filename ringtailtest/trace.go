@@ -8,8 +8,12 @@ import (
 	"github.com/ringtail-net/ringtail/hal/wrap"
 )
 
-// tracedPackets is how many packets the report of a failure shows.
-const tracedPackets = 16
+// The report of a failure shows the last tracedPackets. A test may notice the harm of a loss much
+// later, so the report also has the last tracedLosses before those.
+const (
+	tracedPackets = 16
+	tracedLosses  = 3
+)
 
 // A trace follows the packets of a run until its first failure, and keeps the last few.
 //
@@ -21,7 +25,7 @@ type trace struct {
 	start     time.Time
 
 	mu      sync.Mutex
-	packets []packet        // the oldest first; only the last tracedPackets matter
+	packets []packet        // the oldest first; see forget
 	sentTo  map[flow]uint32 // the sequence number after the highest that each flow of TCP has sent
 	total   tally
 	end     time.Time // when the failure was noticed, or the run ended; zero until then
@@ -124,14 +128,26 @@ func (t *trace) stop() {
 
 // add appends a packet that is being sent.
 func (t *trace) add(h *header, frame []byte, now time.Time) *packet {
-	if len(t.packets) >= 2*tracedPackets {
-		t.packets = append(t.packets[:0], t.packets[len(t.packets)-tracedPackets:]...)
+	if len(t.packets) >= 3*tracedPackets {
+		t.forget()
 	}
 	t.packets = append(t.packets, packet{sent: now, isRetransmitted: t.isRetransmission(h)})
 	t.total.added++
 	p := &t.packets[len(t.packets)-1]
 	p.keep(h, frame)
 	return p
+}
+
+// forget drops the packets that a report doesn't show.
+func (t *trace) forget() {
+	first, losses := max(len(t.packets)-tracedPackets, 0), 0
+	for i := first - 1; i >= 0 && losses < tracedLosses; i-- {
+		if p := &t.packets[i]; p.harm != "" && !p.isBareACK() {
+			first, losses = first-1, losses+1
+			t.packets[first] = *p
+		}
+	}
+	t.packets = slices.Delete(t.packets, 0, first)
 }
 
 // isRetransmission reports whether a segment begins with something that has been sent before. It

@@ -23,14 +23,17 @@ func (t *trace) text(names []string) string {
 	if len(t.packets) == 0 {
 		return ""
 	}
-	last, text, verdict := t.last(), "", "has failed by now"
-	if earlier := t.total.added - len(last); earlier > 0 {
-		text = fmt.Sprintf("(%d earlier packets; with those below, %d were lost)\n", earlier, t.total.lost)
+	t.forget()
+	lines := slices.Collect(strings.Lines(t.table(t.packets, names)))
+	if omitted := t.total.added - len(t.packets); omitted > 0 {
+		gap := fmt.Sprintf("… (packets not shown: %d; lost in the whole run: %d)\n", omitted, t.total.lost)
+		lines = slices.Insert(lines, len(lines)-tracedPackets, gap)
 	}
+	verdict := "has failed by now"
 	if t.isClean {
 		verdict = "has ended"
 	}
-	return text + t.table(last, names) + t.timeText(t.end) + "  the test " + verdict + "\n"
+	return strings.Join(lines, "") + t.timeText(t.end) + "  the test " + verdict + "\n"
 }
 
 // evidence is text for the summary of a search, which has room for only a few packets. It describes
@@ -44,17 +47,15 @@ func (t *trace) evidence(names []string) (lost, cut string) {
 			return ""
 		}
 		text := fmt.Sprintf(format, count)
-		some := slices.DeleteFunc(slices.Clone(t.last()), func(p packet) bool { return !isShown(p) })
+		some := slices.DeleteFunc(slices.Clone(t.packets), func(p packet) bool { return !isShown(p) })
 		if len(some) == 0 {
 			return text
 		}
 		return text + ", most recently:\n" + indent(t.table(some[max(len(some)-shown, 0):], names))
 	}
-	return describe(t.total.lost, "perhaps a lost packet; before the failure, the network lost %d", func(p packet) bool { return p.harm != "" }),
-		describe(t.total.cut, "perhaps a message that arrived in parts; before the failure, the link cut %d", func(p packet) bool { return p.part != 0 })
+	return describe(t.total.lost, "perhaps a lost packet; before the failure, the network lost %d of them", func(p packet) bool { return p.harm != "" }),
+		describe(t.total.cut, "perhaps a message that arrived in parts; before the failure, the link cut %d of the segments", func(p packet) bool { return p.part != 0 })
 }
-
-func (t *trace) last() []packet { return t.packets[max(len(t.packets)-tracedPackets, 0):] }
 
 func (t *trace) table(packets []packet, names []string) string {
 	var b strings.Builder
