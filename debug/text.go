@@ -137,6 +137,9 @@ func writeInterfaces(w io.Writer, all []stack.InterfaceStats) {
 		if i.Failure != "" {
 			fmt.Fprintf(w, "%s has failed: %s\n", i.Name, i.Failure)
 		}
+		if i.Paused != "" {
+			fmt.Fprintf(w, "%s receives nothing while %s\n", i.Name, i.Paused)
+		}
 		if i.Faults != "" {
 			fmt.Fprintf(w, "faults of %s: %s\n", i.Name, i.Faults)
 		}

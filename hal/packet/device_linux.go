@@ -54,7 +54,9 @@ type device struct {
 	claims      netif.AddrClaims // our IP addresses
 	ownAddrs    []netip.Addr     // the host's addresses, unless it shares the kernel's
 	local       hal.Local        // of the last SetLocal that has succeeded, as a result of netif.CloneLocal
-	conflict    string           // the warning that the kernel has taken or forwards one of ownAddrs
+	conflict    string           // the warning that the kernel has taken one of ownAddrs
+	paused      string           // hal.Info.Paused; unless it is empty, the filters drop every packet
+	pauseCheck  *time.Timer      // calls routingChanged during a pause; nil before the first one
 	rules       filterRules      // of the sockets' filters
 	replaceable int              // length of the longest filter that attachReplaceable has tested
 	members     map[hal.MAC]bool // addresses that the interface receives for us
@@ -70,6 +72,7 @@ func (d *device) Info() hal.Info {
 		TxOffloads: d.txOffloads, RxOffloads: d.offload,
 		Loans: devqueue.GSOLoans, Headroom: devqueue.Headroom, MaxChain: 1,
 		SharedMAC: shared, Warning: netif.JoinWarnings(d.lossWarning(), d.fallback, d.currentWarning()),
+		Paused: d.pauseReason(),
 	}
 	if d.ring {
 		i.Mode = "vnet, ring"
@@ -212,6 +215,9 @@ func (d *device) release() (err error, first bool) {
 	d.closed = true
 	if d.stallCheck != nil {
 		d.stallCheck.Stop()
+	}
+	if d.pauseCheck != nil {
+		d.pauseCheck.Stop()
 	}
 	d.nl.Close()
 	d.forwarding.Close()

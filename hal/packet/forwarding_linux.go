@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,6 +22,34 @@ func (d *device) checkForwarding(addrs []netip.Addr) error {
 		return fmt.Errorf("packet: %s: %w", problem, unix.EADDRNOTAVAIL)
 	}
 	return nil
+}
+
+// pauseCheckInterval is how often a paused device looks for a remedy that the kernel hasn't announced.
+const pauseCheckInterval = time.Second
+
+// updatePause makes the device receive nothing while the kernel copies our packets to another
+// network. No handshake completes then, so no new client sends its data. Failing the device would be
+// final, although the machine may only be waiting for its DHCP lease. The caller holds d.mu.
+func (d *device) updatePause() {
+	was := d.paused
+	d.paused = d.forwardingProblem(d.ownAddrs)
+	if (was == "") != (d.paused == "") && d.filter(d.rules) != nil {
+		d.paused = was // the next check tries again
+	} else if d.paused == "" {
+		return
+	}
+	if d.pauseCheck == nil {
+		d.pauseCheck = time.AfterFunc(pauseCheckInterval, d.routingChanged)
+	} else {
+		d.pauseCheck.Reset(pauseCheckInterval)
+	}
+}
+
+// pauseReason returns hal.Info.Paused.
+func (d *device) pauseReason() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.paused
 }
 
 // forwardingProblem returns "", unless the kernel forwards the packets for one of addrs out of

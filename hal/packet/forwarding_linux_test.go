@@ -1,6 +1,7 @@
 package packet
 
 import (
+	"bytes"
 	"errors"
 	"net/netip"
 	"strings"
@@ -16,13 +17,13 @@ import (
 
 // dedicatedNIC returns a machine whose veth0 has no address, and whose default routes leave by
 // uplink. It doesn't forward yet.
-func dedicatedNIC(t *testing.T) *netlab.Namespace {
+func dedicatedNIC(t *testing.T) (ours, theirs *netlab.Namespace) {
 	lab, ours, theirs := hosts(t)
 	ours.Run("sysctl", "-qw", "net.ipv4.ip_forward=0", "net.ipv4.conf.all.rp_filter=0", "net.ipv4.conf.default.rp_filter=0")
 	lab.Veth(netlab.Port{NS: ours, Name: "veth0"}, netlab.Port{NS: theirs, Name: "veth0"})
 	lab.Veth(netlab.Port{NS: ours, Name: "uplink", Addrs: []string{"10.80.0.2/24", "fd80::2/64"}}, netlab.Port{NS: theirs, Name: "uplink"})
 	netiftest.Shell(ours, "ip route add default via 10.80.0.1; ip route add default via fd80::1")
-	return ours
+	return ours, theirs
 }
 
 func TestRefusesAddressThatKernelForwards(t *testing.T) {
@@ -54,7 +55,7 @@ func TestRefusesAddressThatKernelForwards(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			ours := dedicatedNIC(t)
+			ours, _ := dedicatedNIC(t)
 			netiftest.Shell(ours, c.commands)
 			dev := netiftest.Open(t, ours, "packet:veth0"+c.keys)
 			err := hal.SetLocal(dev, hal.Local{Addrs: []netip.Addr{netip.MustParseAddr(c.addr)}})
@@ -77,7 +78,7 @@ func TestRefusesAddressThatKernelForwards(t *testing.T) {
 }
 
 func TestRefusesAddressUnderForceForwarding(t *testing.T) {
-	ours := dedicatedNIC(t)
+	ours, _ := dedicatedNIC(t)
 	const setting = "net.ipv6.conf.veth0.force_forwarding"
 	testenv.Need(t, "force_forwarding", ours.Command("sysctl", "-w", setting+"=1").Run()) // Linux 6.17
 	err := hal.SetLocal(netiftest.Open(t, ours, "packet:veth0"), hal.Local{Addrs: []netip.Addr{netip.MustParseAddr("fd78::2")}})
@@ -86,23 +87,73 @@ func TestRefusesAddressUnderForceForwarding(t *testing.T) {
 	}
 }
 
-// A host that is running keeps its addresses, and can still join groups.
-func TestWarnsWhenForwardingBegins(t *testing.T) {
-	ours := dedicatedNIC(t)
-	dev := netiftest.Open(t, ours, "packet:veth0")
+// A paused device keeps its addresses, and SetLocal neither fails nor ends the pause.
+func TestPausesWhileKernelForwards(t *testing.T) {
+	const paused4, paused6 = "10.78.0.2 from veth0 to uplink", "fd78::2 from veth0 to uplink"
+	ours, theirs := dedicatedNIC(t)
+	dev := netiftest.Open(t, ours, "packet:veth0?queues=2")
+	witness := netiftest.Open(t, ours, "packet:veth0") // without an address, it never pauses
+	far := theirs.PacketSocket(t, "veth0")
 	local := hal.Local{Addrs: []netip.Addr{four, netip.MustParseAddr("fd78::2")}}
+	if err := hal.SetLocal(dev, local); err != nil {
+		t.Fatal(err)
+	}
 	for _, step := range []struct{ command, want string }{
 		{"true", ""},
-		{"sysctl -qw net.ipv4.ip_forward=1", "10.78.0.2 from veth0 to uplink"},
+		{"sysctl -qw net.ipv4.ip_forward=1", paused4},
 		{"ip route del default", ""},
-		{"ip route add default via 10.80.0.1", "10.78.0.2 from veth0 to uplink"},
+		{"ip route add 10.0.0.0/8 via 10.80.0.1", paused4},
+		{"ip rule add iif veth0 blackhole", ""},
+		{"ip rule del iif veth0 blackhole", paused4},
 		{"ip route add blackhole 10.78.0.2", ""},
-		{"sysctl -qw net.ipv6.conf.all.forwarding=1", "fd78::2 from veth0 to uplink"},
+		{"sysctl -qw net.ipv6.conf.all.forwarding=1", paused6},
+		{"sysctl -qw net.ipv6.conf.all.forwarding=0", ""},
 	} {
 		netiftest.Shell(ours, step.command)
-		waitForWarning(t, dev, step.want)
-		if err := hal.SetLocal(dev, local); err != nil {
-			t.Fatalf("after %s: %v", step.command, err)
+		testenv.WaitUntil(t, "the device notices "+step.command, func() bool {
+			got := dev.Info().Paused
+			return strings.Contains(got, step.want) && (got == "") == (step.want == "")
+		})
+		for range 2 {
+			if got := isReceiving(t, dev, witness, far); got != (step.want == "") {
+				t.Errorf("after %s: the device receives: %v", step.command, got)
+			}
+			if err := hal.SetLocal(dev, local); err != nil {
+				t.Fatalf("after %s: %v", step.command, err)
+			}
 		}
 	}
+}
+
+// Not every remedy causes a notification about routing. Joining a bridge is one that doesn't.
+func TestPauseEndsWithoutNotification(t *testing.T) {
+	ours, _ := dedicatedNIC(t)
+	dev := netiftest.Open(t, ours, "packet:veth0")
+	if err := hal.SetLocal(dev, hal.Local{Addrs: []netip.Addr{four}}); err != nil {
+		t.Fatal(err)
+	}
+	dev.(*device).watch.Close()
+	netiftest.Shell(ours, "sysctl -qw net.ipv4.ip_forward=1")
+	if dev.(*device).routingChanged(); dev.Info().Paused == "" {
+		t.Fatal("the device has not paused")
+	}
+	netiftest.Shell(ours, "sysctl -qw net.ipv4.ip_forward=0")
+	testenv.WaitUntil(t, "the device resumes", func() bool { return dev.Info().Paused == "" })
+}
+
+// isReceiving reports whether dev receives a packet for its address. The kernel has offered the first
+// packet to all sockets once the witness has the second.
+func isReceiving(t *testing.T, dev, witness hal.Device, far *netlab.PacketSocket) (got bool) {
+	packet := netiftest.PacketFor(dev.Info().MAC, 100, hal.Meta{})
+	copy(packet[atEtherType:], "\x08\x00\x45")
+	copy(packet[atIPv4Dst:], four.AsSlice())
+	isProbe := func(p []byte) bool { return bytes.Equal(p, packet) }
+	for range 2 {
+		if err := far.Send(packet); err != nil {
+			t.Fatal(err)
+		}
+	}
+	receiveOf(t, witness, 2, isProbe)
+	rxAll(t, dev, func(_ byte, p []byte) { got = got || isProbe(p) })
+	return got
 }

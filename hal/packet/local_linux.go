@@ -46,6 +46,7 @@ func (d *device) SetLocal(l hal.Local) error {
 		return fmt.Errorf("packet: interface %s: %w", d.ifname, err)
 	}
 	d.ownAddrs = l.Addrs
+	d.updatePause()
 	d.updateConflict()
 	if err := d.applyRules(rulesFor(d.mac, l)); err != nil {
 		return err
@@ -123,6 +124,7 @@ func (d *device) applyRules(r filterRules) error {
 // addresses (older kernels limit net.core.optmem_max to 20 KiB), it uses a short one that checks
 // only the MAC addresses.
 func (d *device) filter(r filterRules) error {
+	r.ignore = d.paused != ""
 	program := r.compile()
 	for _, q := range d.queues {
 		err := attachFilter(q.rxFD, program)

@@ -36,10 +36,10 @@ func (i *inspection) localRoutesWarning() string {
 		"that uses such an address as its own: share the address with --addr kernel", strings.Join(routes, ", "))
 }
 
-// updateConflict checks whether the kernel has taken one of the host's own addresses, or has
-// begun to forward its packets to another network. The caller holds d.mu.
+// updateConflict checks whether the kernel has taken one of the host's own addresses. The caller
+// holds d.mu.
 func (d *device) updateConflict() {
-	d.conflict = d.forwardingProblem(d.ownAddrs)
+	d.conflict = ""
 	for _, addr := range d.ownAddrs {
 		if isRoutable(addr) && kernelAccepts(d.nl, addr) {
 			d.conflict = fmt.Sprintf("the kernel also answers for %v, and resets the host's connections: "+
@@ -55,7 +55,7 @@ func isRoutable(addr netip.Addr) bool {
 	return addr.Unmap().Is4() || !addr.IsLinkLocalUnicast()
 }
 
-// routingChanged is called after a change of the kernel that updateConflict may depend on.
+// routingChanged is called after a change of the kernel that may concern the host's own addresses.
 func (d *device) routingChanged() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -65,6 +65,7 @@ func (d *device) routingChanged() {
 	// The kernel announces the removal of an IPv4 route before it removes the route. A request for
 	// the link waits for the lock that the kernel holds meanwhile, and a route lookup does not.
 	_, _ = d.nl.LinkByIndex(d.index)
+	d.updatePause()
 	d.updateConflict()
 }
 
