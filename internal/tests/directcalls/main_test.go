@@ -21,47 +21,23 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const ownAddr, peerAddr = "10.0.0.3:7", "10.0.0.1:7"
 
 // A polledDevice counts as a NIC, because its queues have to be polled.
-type polledDevice struct {
-	hal.Device
-	onLook func() // is called by a poller that waits for frames
+type polledDevice struct{ hal.Device }
 
-	// A host on a point-to-point link has no watchdog, which runs turns in place of a late poller.
-	isPointToPoint bool
-}
+type polledQueue struct{ hal.RxQueue }
 
-type polledQueue struct {
-	hal.RxQueue
-	onLook func()
-}
-
-func (d polledDevice) Unwrap() hal.Device { return d.Device }
-func (q polledQueue) Unwrap() hal.RxQueue { return q.RxQueue }
-
-func (q polledQueue) Look() (bool, time.Duration) {
-	q.onLook()
-	return false, time.Millisecond
-}
-
-func (d polledDevice) Info() hal.Info {
-	info := d.Device.Info()
-	info.PointToPoint = d.isPointToPoint
-	return info
-}
+func (d polledDevice) Unwrap() hal.Device         { return d.Device }
+func (q polledQueue) Unwrap() hal.RxQueue         { return q.RxQueue }
+func (q polledQueue) Look() (bool, time.Duration) { return false, time.Millisecond }
 
 func (d polledDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 	rx, tx, err := d.Device.Queue(i)
-	return polledQueue{rx, d.onLook}, tx, err
+	return polledQueue{rx}, tx, err
 }
 
 // openPair returns the host under test, which has so many cores, and its peer. The former also has
 // the address 10.0.0.4.
 func openPair(t *testing.T, cores int) (own, peer *ringtail.Host) {
-	return openPairWith(t, ringtail.Config{Cores: cores}, polledDevice{onLook: func() {}})
-}
-
-// openPairWith is openPair with more settings for the host under test. It sets dev.Device.
-func openPairWith(t *testing.T, cfg ringtail.Config, dev polledDevice) (own, peer *ringtail.Host) {
-	a, b, err := loopback.Pair(loopback.Config{Queues: cfg.Cores, NoGSO: true, Frames: 4096})
+	a, b, err := loopback.Pair(loopback.Config{Queues: cores, NoGSO: true, Frames: 4096})
 	check(err)
 	open := func(cfg ringtail.Config, d hal.Device, addrs ...string) *ringtail.Host {
 		cfg.Device, cfg.NoAddressCheck = d, true
@@ -72,8 +48,7 @@ func openPairWith(t *testing.T, cfg ringtail.Config, dev polledDevice) (own, pee
 		t.Cleanup(func() { host.Close() })
 		return host
 	}
-	dev.Device = a
-	own = open(cfg, dev, "10.0.0.3/24", "10.0.0.4/24")
+	own = open(ringtail.Config{Cores: cores}, polledDevice{a}, "10.0.0.3/24", "10.0.0.4/24")
 	return own, open(ringtail.Config{Cores: 1}, b, "10.0.0.1/24")
 }
 

@@ -1,14 +1,12 @@
-package directcalls
+package stack
 
 import (
-	"io"
+	"net"
 	"os"
 	"os/exec"
 	"runtime"
 	"testing"
 
-	"github.com/ringtail-net/ringtail"
-	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/base/prefetch"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
@@ -28,19 +26,13 @@ func TestFirstReadDoesNotGrowTheStack(t *testing.T) {
 		}
 		return
 	}
-	own, peer, stopCores := openStoppable(t, ringtail.Config{Cores: 1})
-	connect := connectTo(own, peer, ownAddr)
-	var conns [20]*api.Conn
-	for i := range conns {
-		far, c := connect()
-		must(far.Write([]byte("request")))
-		testenv.WaitUntil(t, "the request arrives", func() bool { return tcpInfo(c).BytesReceived > 0 })
-		conns[i] = c
-	}
-	stopCores()
-	for i, c := range conns {
+	const clients = 20
+	c := new(scriptedClients)
+	h, ln := c.listenOnCores(t, 1, TCPRingtail)
+	h.enqueue(clients) // each with its request
+	for i := range clients {
 		fits := make(chan bool)
-		go readOnNewStack(c, make([]byte, 64), fits)
+		go readOnNewStack(must(ln.Accept()), make([]byte, 64), fits)
 		if !<-fits {
 			t.Errorf("the first read of connection %d has grown the stack", i)
 		}
@@ -48,9 +40,9 @@ func TestFirstReadDoesNotGrowTheStack(t *testing.T) {
 }
 
 // readOnNewStack reports whether the stack has stayed in its place.
-func readOnNewStack(c *api.Conn, p []byte, fits chan<- bool) {
+func readOnNewStack(c net.Conn, p []byte, fits chan<- bool) {
 	var frame [128]byte // for a handler's own variables
 	before := prefetch.Of(&frame)
-	n, _ := io.Reader(c).Read(p)
+	n, _ := c.Read(p)
 	fits <- n > 0 && prefetch.Of(&frame) == before
 }
