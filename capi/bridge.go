@@ -36,6 +36,7 @@ func ringtail_call(c *C.struct_call) C.int {
 			return C.int(syscall.EINVAL)
 		}
 		c.thread = C.uintptr_t(cgo.NewHandle(t))
+		c.timeout = C.int64_t(self.exitLimit())
 		return 0
 	case C.EXIT:
 		err := self.exit()

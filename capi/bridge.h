@@ -28,7 +28,7 @@ struct call {
 	demi_qtoken_t token;
 	const void *items; /* the iovecs of a push, or the tokens of a wait */
 	size_t count;      /* of items */
-	int64_t timeout;   /* nanoseconds; -1: none */
+	int64_t timeout;   /* nanoseconds; -1: none. INIT returns the limit for EXIT here */
 
 	/* Only in the result of a wait. */
 	enum demi_opcode opcode;

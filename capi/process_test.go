@@ -33,6 +33,23 @@ func TestExitReportsLostData(t *testing.T) {
 	}
 }
 
+// front.c gives up after exitLimit, so the limit must cover the longest exit.
+func TestExitLimitGrowsWithTheGrace(t *testing.T) {
+	for grace, want := range map[string]time.Duration{"0": 50 * time.Second, "2m": 160 * time.Second} {
+		var p process
+		env := map[string]string{"RINGTAIL_HAL": "kernel:", "RINGTAIL_SHUTDOWN_GRACE": grace}
+		if _, err := p.newThread(func(name string) (string, bool) { return env[name], env[name] != "" }); err != nil {
+			t.Fatal(err)
+		}
+		if got := p.exitLimit(); got != want {
+			t.Errorf("with a grace of %s, the limit is %v, want %v", grace, got, want)
+		}
+		if err := p.exit(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 // testExitDelivers exits while the peer pauses. After a pause of an hour, the data must be reported as lost.
 func testExitDelivers(t *testing.T, size int64, pause time.Duration) {
 	check := func(err error) {

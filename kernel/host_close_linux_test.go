@@ -114,6 +114,22 @@ func TestCloseLeavesDeliveryToTheKernel(t *testing.T) {
 	}
 }
 
+// Windows would discard the unread response at a reset. A process usually exits before resetDelay ends.
+func TestCloseResetsNoClientAtFirst(t *testing.T) {
+	forEachConn(t, func(t *testing.T, c closeCase) {
+		must1(c.own.Write([]byte("response")))
+		began := time.Now()
+		must(c.h.Close())
+		if n, err := readAll(c.far); n != len("response") || err != nil {
+			t.Errorf("the peer reads %d bytes, and %v", n, err)
+		}
+		// Only a stall of this test can let the delay pass, and a reset is then right.
+		if _, err := c.far.Write([]byte("x")); err != nil && time.Since(began) < resetDelay {
+			t.Errorf("the peer was reset: %v", err)
+		}
+	})
+}
+
 func TestCloseResetsAsAtExit(t *testing.T) {
 	for _, cause := range []string{"unread data", "linger of zero", "abort"} {
 		t.Run(cause, func(t *testing.T) {

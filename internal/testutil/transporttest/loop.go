@@ -231,6 +231,14 @@ func gracefulCloseCutOff(server, client queue) {
 	e.fails("the truncated stream", err, syscall.ECONNRESET)
 }
 
+// No push is pending, but the close cannot tell whether the client will ever read its response.
+func gracefulCloseTimesOut(server, client queue) {
+	server.succeeds(server.started(server.Push(server.qd, api.SGAOf(large[:100]))))
+	closing := server.started(server.GracefulClose(server.qd, time.Millisecond))
+	server.e.fails("the close", server.wait(closing).Err, syscall.ETIMEDOUT)
+	client.wantBytesAndEOF(100)
+}
+
 func gracefulCloseUnconnected(server, _ queue) {
 	listener := server.open(api.TCP)
 	server.e.check(server.Listen(listener, 1))
