@@ -20,23 +20,31 @@ func TestFirstReadDoesNotGrowTheStack(t *testing.T) {
 	const smallestStacks = "adaptivestackstart=0"
 	if os.Getenv("GODEBUG") != smallestStacks {
 		child := exec.CommandContext(t.Context(), must(os.Executable()), "-test.run=^"+t.Name()+"$")
-		child.Env = append(os.Environ(), "GODEBUG="+smallestStacks)
+		child.Env = append(os.Environ(), "GODEBUG="+smallestStacks, "GOMAXPROCS=1", "GOGC=off")
 		if out, err := child.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		return
 	}
-	const clients = 20
-	c := new(scriptedClients)
-	h, ln := c.listenOnCores(t, 1, TCPRingtail)
+	// A sync.Pool allocates while it grows, on each P and after each collection. That may need more stack.
+	countGrownStacks(t, 100)
+	if grown := countGrownStacks(t, 20); grown > 0 {
+		t.Errorf("%d first reads have grown the stack", grown)
+	}
+}
+
+// countGrownStacks reads the requests of new clients, each on a new goroutine.
+func countGrownStacks(t *testing.T, clients int) (grown int) {
+	h, ln := listenOnCores(t, 1, TCPRingtail)
 	h.enqueue(clients) // each with its request
-	for i := range clients {
+	for range clients {
 		fits := make(chan bool)
 		go readOnNewStack(must(ln.Accept()), make([]byte, 64), fits)
 		if !<-fits {
-			t.Errorf("the first read of connection %d has grown the stack", i)
+			grown++
 		}
 	}
+	return grown
 }
 
 // readOnNewStack reports whether the stack has stayed in its place.

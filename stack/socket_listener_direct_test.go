@@ -11,7 +11,8 @@ import (
 // These hosts have no pollers and their clocks stand still, so no core is busy when Accept is called.
 
 // listenOnCores returns a listener of a new host.
-func (c *scriptedClients) listenOnCores(t *testing.T, cores int, tcp string) (scriptedServer, net.Listener) {
+func listenOnCores(t *testing.T, cores int, tcp string) (scriptedServer, net.Listener) {
+	c := new(scriptedClients)
 	cfg := c.config()
 	cfg.Cores, cfg.TCP = cores, tcp
 	h := c.openWith(t, cfg, manual{now: c.now, yield: c.yield})
@@ -38,18 +39,17 @@ func acceptOne(t *testing.T, ln net.Listener) int {
 // A server that limits its connections accepts slowly, so each place that a client loses costs much time.
 func TestSlowAcceptorNeglectsNoCore(t *testing.T) {
 	const cores, clients = 4, 100
-	c := new(scriptedClients)
-	h, ln := c.listenOnCores(t, cores, TCPRingtail)
+	h, ln := listenOnCores(t, cores, TCPRingtail)
 	first := make(chan net.Conn)
 	go func() { first <- must(ln.Accept()) }() // a core wakes this Accept, and is then preferred
 	testenv.WaitUntil(t, "Accept waits", func() bool { return h.Stats().Waiting > 0 })
-	c.dial(clients+1, 7)
-	c.ring = c.ring[clients:]
+	h.dev.dial(clients+1, 7)
+	h.dev.ring = h.dev.ring[clients:]
 	h.turnUntil("Accept is woken", func() bool { return h.Stats().Waiting == 0 })
 	defer (<-first).Close()
 
 	h.enqueue(clients)
-	c.elapsed += visitTime
+	h.dev.elapsed += visitTime
 	for place := range clients {
 		// If the cores take turns, each older client delays a client by one round at most.
 		if older := acceptOne(t, ln) - 1; place >= cores*(older+1) {
@@ -62,8 +62,7 @@ func TestSlowAcceptorNeglectsNoCore(t *testing.T) {
 // several time slices.
 func TestWaitingConnectionsNeedNoTurns(t *testing.T) {
 	const clients = 64
-	c := new(scriptedClients)
-	h, ln := c.listenOnCores(t, 4, TCPRingtail)
+	h, ln := listenOnCores(t, 4, TCPRingtail)
 	turns := func() (sum uint64) {
 		for _, core := range h.Counters().Cores {
 			sum += core.Turns
@@ -83,8 +82,7 @@ func TestWaitingConnectionsNeedNoTurns(t *testing.T) {
 // wait for a P.
 func TestWaitingConnectionsNeedNoPoller(t *testing.T) {
 	const clients = 64
-	c := new(scriptedClients)
-	h, ln := c.listenOnCores(t, 2, TCPGVisor)
+	h, ln := listenOnCores(t, 2, TCPGVisor)
 	h.enqueue(clients)
 	giveUp := time.AfterFunc(testenv.Patience, func() { ln.Close() })
 	defer giveUp.Stop()

@@ -39,8 +39,8 @@ func (d polledDevice) Queue(i int) (hal.RxQueue, hal.TxQueue, error) {
 func openPair(t *testing.T, cores int) (own, peer *ringtail.Host) {
 	a, b, err := loopback.Pair(loopback.Config{Queues: cores, NoGSO: true, Frames: 4096})
 	check(err)
-	open := func(cfg ringtail.Config, d hal.Device, addrs ...string) *ringtail.Host {
-		cfg.Device, cfg.NoAddressCheck = d, true
+	open := func(cores int, d hal.Device, addrs ...string) *ringtail.Host {
+		cfg := ringtail.Config{Cores: cores, Device: d, NoAddressCheck: true}
 		for _, a := range addrs {
 			cfg.Addrs = append(cfg.Addrs, netip.MustParsePrefix(a))
 		}
@@ -48,8 +48,7 @@ func openPair(t *testing.T, cores int) (own, peer *ringtail.Host) {
 		t.Cleanup(func() { host.Close() })
 		return host
 	}
-	own = open(ringtail.Config{Cores: cores}, polledDevice{a}, "10.0.0.3/24", "10.0.0.4/24")
-	return own, open(ringtail.Config{Cores: 1}, b, "10.0.0.1/24")
+	return open(cores, polledDevice{a}, "10.0.0.3/24", "10.0.0.4/24"), open(1, b, "10.0.0.1/24")
 }
 
 // onCores runs a test on one core and on two.
