@@ -55,8 +55,15 @@ func (j *joiner) JoinKernel(device sharedaddr.Device) error {
 	return nil
 }
 
-// KernelServesTCP reports whether a host on the kernel's addresses leaves all new connections to the kernel.
-func (v hostView) KernelServesTCP() bool { return v.Owner.shared != nil && !v.Owner.shared.TakesTCP() }
+// LeftToKernel reports whether a host on the kernel's addresses leaves all new connections to the kernel.
+// If it leaves all UDP servers to the kernel, udp is the table that counts them. Otherwise udp is nil.
+func (v hostView) LeftToKernel() (tcp bool, udp *udpstats.Table) {
+	shared := v.Owner.shared
+	if shared != nil && !shared.TakesUDP() {
+		udp = shared.KernelUDP()
+	}
+	return shared != nil && !shared.TakesTCP(), udp
+}
 
 // withKernelOpens adds the connections that the kernel has accepted for the host's listeners.
 func (h *Host) withKernelOpens(s stack.Stats) stack.Stats {

@@ -46,7 +46,7 @@ func (h *Host) Listeners() []stack.ConnStats {
 
 // withNetAPI adds the settings and counters of the APIs to s.
 func (h *Host) withNetAPI(s stack.Stats) stack.Stats {
-	s.TCP.Forgotten = friend.Of(h.Net()).Forgotten()
+	s.TCP.Forgotten = friend.Of(h.Net()).Served().Forgotten.Load()
 	s.Server = serverStats(friend.Of(h.Net()).Served().All())
 	servers, search := h.Net().NameServers()
 	s.NameServers, s.Search = append([]netip.AddrPort{}, servers...), append([]string{}, search...) // lists in JSON, not null

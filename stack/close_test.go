@@ -16,7 +16,6 @@ import (
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
 	"github.com/ringtail-net/ringtail/hal/wrap"
-	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
@@ -170,7 +169,7 @@ func testCloseReachesAllPeers(t *testing.T, want error) {
 						server.own.do(func() { server.own.st.ClearNeighbors(server.own.links[0].id, iphdr.EtherIPv4) })
 					}
 					if want != io.EOF {
-						friend.Of(server).SkipDelivery()
+						server.aborts.Store(true)
 					}
 					if err := server.Close(); err != nil {
 						t.Error(err)
@@ -193,7 +192,7 @@ func TestCloseCountsUnsentResets(t *testing.T) {
 			dev := &stuck{Device: near}
 			server, client, _ := idleClients(t, cfg, dev, far, 10)
 			drained := startDrain(t, t.Context(), server)
-			friend.Of(server).SkipDelivery()
+			server.aborts.Store(true)
 			dev.is.Store(true)
 			closed := make(chan error)
 			go func() { closed <- server.Close() }()

@@ -10,6 +10,7 @@ import (
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/loopback"
+	"github.com/ringtail-net/ringtail/internal/contract/stackconfig"
 )
 
 // loseDevice closes the device of a host's first interface, and waits until the host has noticed.
@@ -61,7 +62,9 @@ func TestHostWithoutDeviceIsNotReadyAndDrainsAtOnce(t *testing.T) {
 
 func TestLostDeviceEndsTheWaitForALease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := must(New(Config{Interfaces: []Interface{{Device: unpluggedDevice(t), DHCP: true}}}))
+		lost := make(chan struct{})
+		interfaces := []Interface{{Device: unpluggedDevice(t), DHCP: true}}
+		h := must(New(Config{Interfaces: interfaces, internal: stackconfig.Internal{DevicesLost: lost}}))
 		defer h.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), patience())
 		defer cancel()
@@ -71,6 +74,7 @@ func TestLostDeviceEndsTheWaitForALease(t *testing.T) {
 
 		loseDevice(h)
 		isDown(t, "Ready", <-result)
+		<-lost
 		if ctx.Err() != nil {
 			t.Error("Ready has waited until its context expired")
 		}
@@ -84,7 +88,9 @@ func TestHostOutlivesOneOfTwoDevices(t *testing.T) {
 			t.Fatal(err)
 		}
 		first := Interface{Name: "first", Device: unpluggedDevice(t), Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.1.2/24")}}
-		h := host(t, Config{Interfaces: []Interface{first}}, "two", near, "10.0.0.2/24")
+		lost := make(chan struct{})
+		cfg := Config{Interfaces: []Interface{first}, internal: stackconfig.Internal{DevicesLost: lost}}
+		h := host(t, cfg, "two", near, "10.0.0.2/24")
 		peer := host(t, Config{}, "peer", far, "10.0.0.1/24")
 		ready(t, h, peer)
 
@@ -93,7 +99,7 @@ func TestHostOutlivesOneOfTwoDevices(t *testing.T) {
 			t.Fatal("the first device has not failed")
 		}
 		ready(t, h)
-		if isDone(h.own.lost) {
+		if isDone(lost) {
 			t.Error("the host reports the loss of all devices")
 		}
 		join(t, peer, h, api.TCP4, "10.0.0.2:80")

@@ -1,6 +1,6 @@
-// Package served carries the counters of package server to the statistics of its host, and the
-// host's memory limit to the server. A server knows only an api.LibOS, so all LibOSes of a host
-// share one [Host]:
+// Package served carries the counters of packages server and api to the statistics of their host,
+// and the host's memory limit to the server. A server knows only an api.LibOS, so all LibOSes of a
+// host share one [Host]:
 //
 //	counters := friend.Of(lib.Net()).Served().Core(0)
 //	counters.Closes[served.Idle].Add(1)
@@ -44,6 +44,8 @@ type Counters struct {
 // A Host has the counters of each core. The zero value has none. Its methods are safe for
 // concurrent use.
 type Host struct {
+	Forgotten atomic.Uint64 // connections that the garbage collector has closed
+
 	// MaxMemory is the host's Limits.Memory, or 0 for the default. Whoever assembles the host sets
 	// it, before a server can read it.
 	MaxMemory int
