@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"sync"
-	"sync/atomic"
 )
 
 // waitSize is the size of a read that will probably wait. It is no power of two, because messages of such
@@ -20,15 +19,17 @@ const waitSize = 4000
 const tlsRecord = 16 << 10
 
 // After a full record the next one usually follows, and reading it in one piece saves a write. But the
-// stream may also stay silent for hours. So only maxGuesses reads of a process try that at a time.
-const maxGuesses = 16
+// stream may also stay silent for hours. So only a stream that has carried bulkBytes makes that guess,
+// and with a buffer that is little larger than a record.
+const bulkBytes = 256 << 10
 
-// guesses counts the reads in progress that have a large buffer only because of a full record.
-var guesses atomic.Int32
+const recordSize, largeSize = 18 << 10, 64 << 10
 
-type largeBuffer [64 << 10]byte
+var recordBuffers, largeBuffers = poolOf(recordSize), poolOf(largeSize)
 
-var largeBuffers = sync.Pool{New: func() any { return new(largeBuffer) }}
+func poolOf(size int) *sync.Pool {
+	return &sync.Pool{New: func() any { return new(make([]byte, size)) }}
+}
 
 // IsStream reports whether r is known to be a byte stream: a connection that can be half-closed, and
 // whose address isn't one for messages. A TCP address alone proves nothing. Adapters for WebSocket have
@@ -55,44 +56,35 @@ func Copy(w io.Writer, r io.Reader) (written int64, err error) {
 	small := make([]byte, waitSize)
 	filled, burst := false, 0 // burst counts the bytes since the last read that has left room in its buffer
 	for err == nil {
-		guessed := !filled && burst == tlsRecord && mayGuess()
-		if !filled {
+		var pool *sync.Pool
+		if filled {
+			pool = largeBuffers
+		} else {
+			if burst == tlsRecord && written >= bulkBytes {
+				pool = recordBuffers
+			}
 			burst = 0
 		}
-		b := small
-		var large *largeBuffer
-		if filled || guessed {
-			large = largeBuffers.Get().(*largeBuffer)
-			b = large[:]
+		b := &small
+		if pool != nil {
+			b = pool.Get().(*[]byte)
 		}
 		var n int
-		n, err = r.Read(b)
-		if guessed {
-			guesses.Add(-1)
-		}
-		filled, burst = n == len(b), burst+n
+		n, err = r.Read(*b)
+		filled, burst = n == len(*b), burst+n
 		if n > 0 {
-			m, failed := w.Write(b[:n])
+			m, failed := w.Write((*b)[:n])
 			written += int64(m)
 			if failed != nil {
 				return written, failed
 			}
 		}
-		if large != nil {
-			largeBuffers.Put(large)
+		if pool != nil {
+			pool.Put(b)
 		}
 	}
 	if err == io.EOF {
 		err = nil
 	}
 	return written, err
-}
-
-// mayGuess counts one more read in guesses, unless there are too many.
-func mayGuess() bool {
-	if guesses.Add(1) > maxGuesses {
-		guesses.Add(-1)
-		return false
-	}
-	return true
 }

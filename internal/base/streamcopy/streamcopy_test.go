@@ -8,7 +8,6 @@ import (
 	"slices"
 	"testing"
 	"testing/iotest"
-	"testing/synctest"
 )
 
 // A source returns its data in chunks, one after another, and records the size of each read's buffer.
@@ -32,7 +31,7 @@ func (s *source) Read(p []byte) (int, error) {
 }
 
 func TestBufferSizes(t *testing.T) {
-	const small, large = waitSize, len(largeBuffer{})
+	const small, record, large = waitSize, recordSize, largeSize
 	data := make([]byte, 1<<20)
 	rand.NewChaCha8([32]byte{}).Read(data)
 	for name, c := range map[string]struct{ chunks, buffers []int }{ // the last read is the one that would wait
@@ -40,7 +39,11 @@ func TestBufferSizes(t *testing.T) {
 		"a page":         {[]int{4096}, []int{small, large, small}},
 		"64 KiB":         {[]int{64 << 10}, []int{small, large, small}},
 		"a download":     {[]int{200_000}, []int{small, large, large, large, small}},
-		"TLS records":    {[]int{tlsRecord, tlsRecord, tlsRecord, 9000}, []int{small, large, large, large, large, small}},
+		"a few records":  {[]int{tlsRecord, tlsRecord}, []int{small, large, small, large, small}},
+		"records of a download": {
+			[]int{bulkBytes, tlsRecord, tlsRecord, 9000},
+			[]int{small, large, large, large, large, small, large, record, record, small},
+		},
 	} {
 		s := &source{data: data, chunks: c.chunks}
 		var got bytes.Buffer
@@ -52,39 +55,6 @@ func TestBufferSizes(t *testing.T) {
 			t.Errorf("%s: the buffers are %v, want %v", name, s.buffers, c.buffers)
 		}
 	}
-}
-
-// A silence is a reader that records the size of its buffer, and returns EOF when end is closed.
-type silence struct {
-	end    chan struct{}
-	buffer int
-}
-
-func (s *silence) Read(p []byte) (int, error) {
-	s.buffer = len(p)
-	<-s.end
-	return 0, io.EOF
-}
-
-func TestFewStreamsWaitWithLargeBufferAfterFullRecord(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for round := range 2 { // the second round shows that streams that have ended no longer count
-			end, large := make(chan struct{}), 0
-			for range 3 * maxGuesses {
-				s := &silence{end: end}
-				go Copy(io.Discard, io.MultiReader(bytes.NewReader(make([]byte, tlsRecord)), s))
-				synctest.Wait()
-				if s.buffer > waitSize {
-					large++
-				}
-			}
-			close(end)
-			synctest.Wait()
-			if large != maxGuesses {
-				t.Errorf("round %d: %d streams wait with a large buffer, want %d", round, large, maxGuesses)
-			}
-		}
-	})
 }
 
 type failingWriter struct{ err error }
