@@ -34,8 +34,8 @@
 //
 // On Linux, the driver exchanges GSO packets with virtio-net headers and partial checksums, so one
 // system call carries up to 64 KiB of TCP or UDP payload. Bulk throughput is about ten times that
-// of vnet=off. A persistent interface gets offloads only for sending, because they would outlast a
-// crash and corrupt the packets of the next program. For fast uploads, let the driver create it.
+// of vnet=off. Close turns the offloads of a persistent interface off again, because the next
+// program may not expect partial checksums.
 //
 // Each queue is a separate file descriptor, and the kernel distributes connections over the queues.
 // Other processes can open further queues of a multi-queue interface. A host needs all the queues,
@@ -126,7 +126,8 @@ type Config struct {
 
 	// FDs are open descriptors of one TAP, one for each queue, inherited from a
 	// privileged process. Open makes them non-blocking and close-on-exec. If it
-	// succeeds, the device owns them, and Close closes them. FDs exclude Hosts,
+	// succeeds, the device owns them, and Close closes them. On a persistent interface,
+	// Close also turns offloads off that Open has turned on. FDs exclude Hosts,
 	// Persist, Owner, Queues and NetNS.
 	FDs []int
 

@@ -141,9 +141,9 @@ func TestPersist(t *testing.T) {
 	}
 }
 
-// The next program on a persistent interface may not expect partial checksums, even if we never call Close.
+// The next program on a persistent interface may not expect partial checksums.
 func TestPersistentInterfaceHasOffloadsOff(t *testing.T) {
-	netiftest.PersistsWithoutOffloads(t, namespace(t), "tap")
+	netiftest.PersistsWithoutOffloads(t, namespace(t), "tap", "on")
 }
 
 // TestExisting checks that Close restores an interface that existed before Open.

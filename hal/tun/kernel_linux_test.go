@@ -44,7 +44,7 @@ func TestUDPGSO(t *testing.T) {
 
 // The next program on a persistent interface may not expect partial checksums, even if we never call Close.
 func TestPersistentInterfaceHasOffloadsOff(t *testing.T) {
-	netiftest.PersistsWithoutOffloads(t, namespace(t), "tun")
+	netiftest.PersistsWithoutOffloads(t, namespace(t), "tun", "off")
 }
 
 // The descriptor is as that of Android, except that an earlier program has left offloads on.

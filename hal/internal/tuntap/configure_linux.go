@@ -15,9 +15,7 @@ import (
 // setFraming sets the virtio-net header and the offloads, unless other queues depend on them.
 //
 // An interface that persists remembers both, so we don't trust those of an earlier program. Nor may we
-// leave our offloads to the next one, which would read partial checksums, and a killed process can't
-// undo them. So such an interface sends us no GSO packets. It still takes ours, because that needs
-// only the header.
+// leave our offloads to the next one, which would read partial checksums.
 func (o *opening) setFraming(persists bool) (err error) {
 	fd, f := o.fds[0], &o.format
 	switch {
@@ -37,14 +35,29 @@ func (o *opening) setFraming(persists bool) (err error) {
 			o.rxOffloads = f.Offloads
 		}
 		if err == nil && persists {
-			o.rxOffloads = hal.Csum // the header may still say that a checksum is valid
-			_, err = SetOffloads(fd, false)
+			err = o.takeOffloadsBack()
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("interface %s: offloads: %w", o.Name, err)
 	}
 	return nil
+}
+
+// takeOffloadsBack sees to it that a persistent interface ends up without offloads.
+//
+// A killed process can't turn them off, so a TUN loses them at once. It still takes our GSO packets,
+// because that needs only the header. A TAP keeps them until Close, as it does under QEMU: it's how
+// an ordinary user runs a server, whose uploads would otherwise take four times the CPU time.
+func (o *opening) takeOffloadsBack() error {
+	fd := o.fds[0]
+	if o.Ethernet == nil {
+		o.undo = append(o.undo, func() { _, _ = SetOffloads(fd, false) })
+		return nil
+	}
+	o.rxOffloads = hal.Csum // the header may still say that a checksum is valid
+	_, err := SetOffloads(fd, false)
+	return err
 }
 
 // prepare calls Config.Prepare.
