@@ -83,3 +83,18 @@ func TestHostsCloseEndsContext(t *testing.T) {
 		expectError(r.T, "after Close", p.Context().Err(), context.Canceled)
 	})
 }
+
+// A request that has waited long for Next still gets the time for a dial.
+func TestLateNextKeepsItsPlace(t *testing.T) {
+	eachRig(t, func(r rig) {
+		in := r.intercept("tcp", api.InterceptConfig{Backlog: 1})
+		go r.machine.Dial("tcp", r.far(0).String())
+		time.Sleep(5 * time.Second)
+		p := must(in.Next())
+		go r.machine.Dial("tcp", r.far(1).String())
+		time.Sleep(1500 * time.Millisecond)
+		expectError(r.T, "during the dial", context.Cause(p.Context()), nil)
+		time.Sleep(10 * time.Second)
+		expectError(r.T, "after a dead dial", context.Cause(p.Context()), syscall.ECONNABORTED)
+	})
+}

@@ -179,3 +179,14 @@ func TestLocalPortsInRingtailtest(t *testing.T) {
 		}
 	})
 }
+
+func TestLocalPortsShowTheServer(t *testing.T) {
+	eachRig(t, func(r rig) {
+		r.intercept("udp", servesDNS)
+		server := must(r.proxy.ListenPacket("udp", ":53")).(*api.PacketConn)
+		must(r.socket(r.udp).WriteToUDPAddrPort(nil, r.dns(7)))
+		if _, _, to, err := server.ReadFromTo(nil); to != r.dns(7).Addr() {
+			r.Errorf("a query for %v has the destination %v: %v", r.dns(7), to, err)
+		}
+	})
+}
