@@ -25,7 +25,7 @@ func (n *Network) report() string {
 	n.mu.Unlock()
 	text := fmt.Sprintf("ringtailtest: the link %s.\n", n.path.description)
 	if packets := n.trace.text(names); packets != "" {
-		text += "The last packets that were sent before the failure, without the ACKs that arrived:\n" + indent(packets)
+		text += "The last packets before the failure (TCP's ACKs appear only if they were lost):\n" + indent(packets)
 	} else {
 		text += "No packet was sent before the failure.\n"
 	}

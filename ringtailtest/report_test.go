@@ -61,7 +61,7 @@ func lines(patterns ...string) (all string) {
 	return all
 }
 
-const failed = ` +\S+ +the test has failed by now\n`
+const failed = ` +\S+ +the test has failed, at or before this time\n`
 
 var (
 	perfect = ringtailtest.Link{}
@@ -82,7 +82,7 @@ var reports = []mistake{
 		io.WriteString(k, "a")
 		k.send("b")
 	})},
-	{"lost by the sender", lines(`LOST +"a"`) + `(` + lines(`retransmitted, LOST +"a"`) + `)+` + lines(`retransmitted +"a"`) + failed,
+	{"lost by the sender", lines(`LOST +"a"`) + `(` + lines(`retransmitted by TCP, LOST +"a"`) + `)+` + lines(`retransmitted by TCP +"a"`) + failed,
 		failAfter(near, "tcp", func(_ *testing.T, k talk) {
 			k.client.SetFaults("drop=100%")
 			io.WriteString(k, "a")
@@ -98,7 +98,7 @@ var reports = []mistake{
 		k.server.SetFaults("drop=100%,dir=tx")
 		k.send("a")
 	})},
-	{"lost keep-alives", lines(`(retransmitted +)?"a"`) + `.*LOST +ACK, and \d+ more after it\n` + failed, failAfter(ringtailtest.Link{Faults: "drop=20%"}, "tcp", func(_ *testing.T, k talk) {
+	{"lost keep-alives", lines(`(retransmitted by TCP +)?"a"`) + `.*LOST +ACK, and \d+ more after it\n` + failed, failAfter(ringtailtest.Link{Faults: "drop=20%"}, "tcp", func(_ *testing.T, k talk) {
 		k.send("a")
 		time.Sleep(50 * time.Minute)
 	})},
@@ -112,8 +112,8 @@ var reports = []mistake{
 	})},
 	{"corrupted", lines(`CORRUPTED +UDP "a"`), sending(ringtailtest.Link{Faults: "corrupt=100%"}, "udp", "a")},
 	{"duplicated", lines(`duplicated, reordered +UDP "a"`), sending(ringtailtest.Link{Faults: "dup=100%,reorder=100%"}, "udp", "a")},
-	{"on its way", lines(`hasn't arrived +UDP "a"`), sending(ringtailtest.Link{Faults: "delay=1s"}, "udp", "a")},
-	{"held by the receiver", lines(`hasn't arrived +UDP "a"`), failAfter(near, "udp", func(_ *testing.T, k talk) {
+	{"on its way", lines(`still in flight +UDP "a"`), sending(ringtailtest.Link{Faults: "delay=1s"}, "udp", "a")},
+	{"held by the receiver", lines(`still in flight +UDP "a"`), failAfter(near, "udp", func(_ *testing.T, k talk) {
 		k.server.SetFaults("delay=1s")
 		k.send("a")
 	})},
@@ -123,10 +123,13 @@ var reports = []mistake{
 		k.Conn, _ = k.client.Net().Dial("udp", "server:8")
 		k.send("a")
 	})},
-	{"only the last", `:\n +… \(packets not shown: 85; .*\n(` + lines(`UDP "a"`) + `){15}` + lines(`UDP "z"`) + failed,
+	{"only the last", `:\n +… \(packets not shown: 85\)\n(` + lines(`UDP "a"`) + `){15}` + lines(`UDP "z"`) + failed,
 		sending(near, "udp", strings.Split(strings.Repeat("a", 100)+"z", "")...)},
-	{"an earlier loss", lines(`LOST +UDP "x"`) + ` +… .*: 84; lost in the whole run: 1\)\n(` + lines(`UDP "a"`) + `){16}` + failed,
+	{"an earlier loss", `: 30\)\n` + lines(`LOST +UDP "x"`, `UDP "a"`, `UDP "a"`) + ` +… .*: 82\)\n(` + lines(`UDP "a"`) + `){16}` + failed,
 		failAfter(near, "udp", func(_ *testing.T, k talk) {
+			for range 30 {
+				k.send("b")
+			}
 			k.client.SetFaults("drop=100%")
 			k.send("x")
 			k.client.SetFaults("off")

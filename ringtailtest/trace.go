@@ -9,10 +9,14 @@ import (
 )
 
 // The report of a failure shows the last tracedPackets. A test may notice the harm of a loss much
-// later, so the report also has the last tracedLosses before those.
+// later, so the report also has the last tracedLosses before those, each with the afterLoss packets
+// that show how the program has reacted.
 const (
 	tracedPackets = 16
 	tracedLosses  = 3
+	afterLoss     = 2
+
+	maxPackets = 3 * tracedPackets // until the next call of forget
 )
 
 // A trace follows the packets of a run until its first failure, and keeps the last few.
@@ -33,7 +37,7 @@ type trace struct {
 }
 
 // A tally counts the packets of a whole run.
-type tally struct{ added, lost, cut int }
+type tally struct{ lost, cut int }
 
 func newTrace(hasFailed func() bool) *trace {
 	return &trace{hasFailed: hasFailed, start: time.Now(), sentTo: map[flow]uint32{}}
@@ -128,11 +132,10 @@ func (t *trace) stop() {
 
 // add appends a packet that is being sent.
 func (t *trace) add(h *header, frame []byte, now time.Time) *packet {
-	if len(t.packets) >= 3*tracedPackets {
+	if len(t.packets) >= maxPackets {
 		t.forget()
 	}
 	t.packets = append(t.packets, packet{sent: now, isRetransmitted: t.isRetransmission(h)})
-	t.total.added++
 	p := &t.packets[len(t.packets)-1]
 	p.keep(h, frame)
 	return p
@@ -140,14 +143,26 @@ func (t *trace) add(h *header, frame []byte, now time.Time) *packet {
 
 // forget drops the packets that a report doesn't show.
 func (t *trace) forget() {
-	first, losses := max(len(t.packets)-tracedPackets, 0), 0
-	for i := first - 1; i >= 0 && losses < tracedLosses; i-- {
-		if p := &t.packets[i]; p.harm != "" && !p.isBareACK() {
-			first, losses = first-1, losses+1
-			t.packets[first] = *p
+	var isShown [2 * maxPackets]bool // the link may have cut each packet in two
+	recent := len(t.packets) - tracedPackets
+	for i, losses := len(t.packets)-1, 0; i >= 0; i-- {
+		if p := &t.packets[i]; i < recent && losses < tracedLosses && p.harm != "" && !p.isBareACK() {
+			losses++
+			for j := i; j <= i+afterLoss; j++ {
+				isShown[j] = true
+			}
 		}
 	}
-	t.packets = slices.Delete(t.packets, 0, first)
+	kept, skipped := t.packets[:0], 0
+	for i, p := range t.packets {
+		if i < recent && !isShown[i] {
+			skipped += p.skipped + 1
+			continue
+		}
+		p.skipped += skipped
+		kept, skipped = append(kept, p), 0
+	}
+	t.packets = kept
 }
 
 // isRetransmission reports whether a segment begins with something that has been sent before. It
@@ -199,9 +214,8 @@ func (t *trace) index(id *packetID) int {
 func (t *trace) noteCut(i int, h *header, frame []byte) {
 	if p := &t.packets[i]; p.part == 0 && h.size < p.size {
 		rest := *p
-		p.part, rest.part, rest.id.number = 1, 2, h.endSeq()
+		p.part, rest.part, rest.id.number, rest.skipped = 1, 2, h.endSeq(), 0
 		t.packets = slices.Insert(t.packets, i+1, rest)
-		t.total.added++
 		t.total.cut++
 	}
 	if p := &t.packets[i]; p.part != 0 {

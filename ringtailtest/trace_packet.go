@@ -32,6 +32,7 @@ type packet struct {
 	harm            string    // why it never arrives intact, or empty
 	part            int       // 1 or 2 if the link has cut its segment
 	laterACKs       int       // see trace.addACK
+	skipped         int       // how many packets right before it the trace has forgotten
 	isRetransmitted bool
 	isDuplicated    bool
 	isReordered     bool

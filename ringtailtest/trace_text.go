@@ -25,11 +25,12 @@ func (t *trace) text(names []string) string {
 	}
 	t.forget()
 	lines := slices.Collect(strings.Lines(t.table(t.packets, names)))
-	if omitted := t.total.added - len(t.packets); omitted > 0 {
-		gap := fmt.Sprintf("… (packets not shown: %d; lost in the whole run: %d)\n", omitted, t.total.lost)
-		lines = slices.Insert(lines, len(lines)-tracedPackets, gap)
+	for i, p := range slices.Backward(t.packets) {
+		if p.skipped > 0 {
+			lines = slices.Insert(lines, i, fmt.Sprintf("… (packets not shown: %d)\n", p.skipped))
+		}
 	}
-	verdict := "has failed by now"
+	verdict := "has failed, at or before this time"
 	if t.isClean {
 		verdict = "has ended"
 	}
@@ -95,12 +96,12 @@ func (p *packet) fateText(end time.Time) string {
 			notes = append(notes, text)
 		}
 	}
-	note(p.isRetransmitted, "retransmitted")
+	note(p.isRetransmitted, "retransmitted by TCP")
 	note(p.part != 0, fmt.Sprintf("cut %d/2", p.part))
 	note(p.isDuplicated, "duplicated")
 	note(p.isReordered, "reordered")
 	note(p.harm != "", p.harm)
-	note(p.harm == "" && (p.arrives.IsZero() || p.arrives.After(end)), "hasn't arrived")
+	note(p.harm == "" && (p.arrives.IsZero() || p.arrives.After(end)), "still in flight")
 	return strings.Join(notes, ", ")
 }
 
