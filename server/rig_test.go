@@ -241,7 +241,7 @@ func (r *rig) serve(s *server.Server) {
 		if n := r.open.Load(); n != 0 {
 			r.Errorf("OnClose is missing for %d connections", n)
 		}
-		logqueue.Of(friend.Of(r.host).Logger()).Wait()
+		logqueue.Of(friend.Of(r.host.Net()).Config().Logger).Wait()
 		if log := r.log.String(); strings.Contains(log, "SGA") && !r.mayLeak {
 			r.Errorf("the server has misused or leaked memory:\n%s", log)
 		}

@@ -169,7 +169,7 @@ func (p *proxyRun) run(ctx context.Context, flags *hostFlags) error {
 	if err != nil || host == nil {
 		return err
 	}
-	p.cfg.Host, p.cfg.Logger = host.Net(), friend.Of(host).Logger()
+	p.cfg.Host, p.cfg.Logger = host.Net(), friend.Of(host.Net()).Config().Logger
 	px, err := proxy.New(p.cfg)
 	if err != nil {
 		if errors.Is(err, proxy.ErrConfig) {
