@@ -7,6 +7,7 @@ import (
 	"net"
 	"os/exec"
 	"strconv"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -27,22 +28,26 @@ import (
 // These peers are transparent proxies: examples/tunproxy, and its equivalent on gVisor's forwarders.
 
 func init() {
-	roles["tunproxy-fd"], roles["gvisor-tun"] = serveTunproxyOnFD, serveGVisorProxy
+	roles["tunproxy-fd"] = serveTunproxyOnFD
+	roles["gvisor-tun"], roles["gvisor-tun-offloads"] = gvisorProxy{}.serve, gvisorProxy{hasOffloads: true}.serve
 	build := []string{"go", "-C", "../examples", "build", "-buildvcs=false", "-o", "{dir}", "./tunproxy"}
 	peers = append(peers,
 		peer.Peer{Name: "ours-tun", Cable: peer.TUN, Build: build, Words: []string{"program", "{dir}/tunproxy", "--hal=tun:{if}?netns={netns}&host={host}"}},
 		peer.Peer{Name: "ours-tun-fd", Cable: peer.TUN, Build: build, Words: []string{"tunproxy-fd", "{netns}", "{if}", "{host}", "{dir}/tunproxy"}},
-		peer.Peer{Name: "gvisor-tun", Cable: peer.TUN, Words: []string{"gvisor-tun", "{netns}", "{if}", "{host}"}})
+		peer.Peer{Name: "gvisor-tun", Cable: peer.TUN, Words: []string{"gvisor-tun", "{netns}", "{if}", "{host}"}},
+		peer.Peer{Name: "gvisor-tun-offloads", Cable: peer.TUN, Words: []string{"gvisor-tun-offloads", "{netns}", "{if}", "{host}"}})
 }
 
-// openTUN creates a TUN without offloads, as a phone has it, and gives it to the clients. Child
-// processes inherit the descriptor.
-func openTUN(netns, name, addr string) (fd int, err error) {
+const tunMTU = 1500
+
+// openTUN creates a TUN, and gives it to the clients. Without further flags it has no offloads, as
+// on a phone. Child processes inherit the descriptor.
+func openTUN(netns, name, addr string, flags uint16) (fd int, err error) {
 	request, err := unix.NewIfreq(name)
 	if err != nil {
 		return 0, err
 	}
-	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
+	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI | flags)
 	if fd, err = unix.Open("/dev/net/tun", unix.O_RDWR, 0); err != nil {
 		return 0, err
 	}
@@ -56,23 +61,35 @@ func serveTunproxyOnFD(words []string, in io.Reader, out io.Writer) error {
 	if len(words) != 4 {
 		return fmt.Errorf("want a namespace, an interface, its address and a program, not %q", words)
 	}
-	fd, err := openTUN(words[0], words[1], words[2])
+	fd, err := openTUN(words[0], words[1], words[2], 0)
 	if err != nil {
 		return err
 	}
 	return serve.Roles["program"]([]string{words[3], fmt.Sprint("--fd=", fd)}, in, out)
 }
 
-// serveGVisorProxy relays as tun2socks does, with SACK and with receive buffers that grow.
-func serveGVisorProxy(words []string, in io.Reader, out io.Writer) error {
+// A gvisorProxy relays as tun2socks does, with SACK and with receive buffers that grow.
+type gvisorProxy struct{ hasOffloads bool }
+
+func (p gvisorProxy) openLink(netns, name, addr string) (stack.LinkEndpoint, error) {
+	flags, newLink := uint16(0), func(fd int) (stack.LinkEndpoint, error) {
+		return fdbased.New(&fdbased.Options{FDs: []int{fd}, MTU: tunMTU})
+	}
+	if p.hasOffloads {
+		flags, newLink = unix.IFF_VNET_HDR, newOffloadingLink
+	}
+	fd, err := openTUN(netns, name, addr, flags)
+	if err != nil {
+		return nil, err
+	}
+	return newLink(fd)
+}
+
+func (p gvisorProxy) serve(words []string, in io.Reader, out io.Writer) error {
 	if len(words) != 3 {
 		return fmt.Errorf("want a namespace, an interface and its address, not %q", words)
 	}
-	fd, err := openTUN(words[0], words[1], words[2])
-	if err != nil {
-		return err
-	}
-	link, err := fdbased.New(&fdbased.Options{FDs: []int{fd}, MTU: 1500})
+	link, err := p.openLink(words[0], words[1], words[2])
 	if err != nil {
 		return err
 	}
@@ -85,11 +102,16 @@ func serveGVisorProxy(words []string, in io.Reader, out io.Writer) error {
 	for _, err := range []tcpip.Error{
 		s.SetTransportProtocolOption(tcp.ProtocolNumber, new(tcpip.TCPSACKEnabled(true))),
 		s.SetTransportProtocolOption(tcp.ProtocolNumber, new(tcpip.TCPModerateReceiveBufferOption(true))),
+		// This size gave gVisor its fastest downloads; with 1 MiB they had less than half the rate.
+		s.SetTransportProtocolOption(tcp.ProtocolNumber, &tcpip.TCPSendBufferSizeRangeOption{Min: 4 << 10, Default: 256 << 10, Max: 256 << 10}),
 		s.CreateNIC(1, link), s.SetPromiscuousMode(1, true), s.SetSpoofing(1, true),
 	} {
 		if err != nil {
 			return fmt.Errorf("setting gVisor up: %v", err)
 		}
+	}
+	if p.hasOffloads { // without them, uploads stall with such a buffer
+		s.SetTransportProtocolOption(tcp.ProtocolNumber, &tcpip.TCPReceiveBufferSizeRangeOption{Min: 4 << 10, Default: 1 << 20, Max: 8 << 20})
 	}
 	s.SetRouteTable([]tcpip.Route{{Destination: header.IPv4EmptySubnet, NIC: 1}})
 	return serve.Ready(in, out)
@@ -115,13 +137,22 @@ func forwardTCP(r *tcp.ForwarderRequest) {
 	defer client.Close()
 	go func() {
 		defer close(done)
-		io.Copy(target, client)
+		copyStream(target, client)
 		target.(*net.TCPConn).CloseWrite()
 	}()
-	io.Copy(client, target)
+	copyStream(client, target)
 	client.CloseWrite()
 	<-done
 }
+
+// copyStream is io.Copy with a buffer that holds a whole GSO packet.
+func copyStream(to io.Writer, from io.Reader) {
+	b := streamBuffers.Get().(*[64 << 10]byte)
+	defer streamBuffers.Put(b)
+	io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, b[:])
+}
+
+var streamBuffers = sync.Pool{New: func() any { return new([64 << 10]byte) }}
 
 func forwardUDP(r *udp.ForwarderRequest) (handled bool) {
 	target, err := net.Dial("udp", destination(r.ID()))
@@ -140,7 +171,7 @@ func forwardUDP(r *udp.ForwarderRequest) (handled bool) {
 	return true
 }
 
-// copyDatagrams ends after a minute of silence, like tunproxy's relay.
+// copyDatagrams ends after a minute of silence.
 func copyDatagrams(to, from net.Conn) {
 	defer to.Close()
 	for buf := make([]byte, 1<<16); ; {

@@ -8,7 +8,7 @@
 //
 // It needs Linux, root, and control groups of version 1 (cpuacct) or 2.
 //
-// The trap: on a virtual cable the sender's system call does the receiver's work, and
+// Note: on a virtual cable the sender's system call does the receiver's work, and
 // the kernel charges it to the sender. So only the sum of both ends
 // can be compared.
 package place

@@ -18,7 +18,7 @@ type chartGroup struct {
 }
 
 var chartGroups = []chartGroup{
-	{"TUN", "A transparent proxy on a TUN", []Key{tunHeadline, {tunByFD, tunGVisor, "connect", workload.Rate}}},
+	{"TUN", "A transparent proxy on a TUN", []Key{tunHeadline, tunGSOHeadline, {tunByFD, tunGVisor, "connect", workload.Rate}}},
 	{"packet socket", "Packet socket, over a veth pair", []Key{httpHeadline, {build, goBuild, "open-40", workload.RequestCPU}}},
 	{"AF_XDP", "AF_XDP, over a veth pair", []Key{
 		{xdpNet, goNet, "json", workload.Rate},

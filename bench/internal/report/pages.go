@@ -111,11 +111,12 @@ func (r *Result) proxies() string {
 func (r *Result) tunnels() string {
 	var lines []line
 	for _, row := range Rows {
-		if row.Peer == tunByFD {
-			lines = append(lines, line{strings.TrimSuffix(row.Work, byTUN), []Key{row.Key}})
+		if row.Peer == tunByName {
+			byFD := Key{tunByFD, tunGVisor, row.Workload, row.Figure}
+			lines = append(lines, line{strings.TrimSuffix(row.Work, byTUN+withOffloads), []Key{byFD, row.Key}})
 		}
 	}
-	return r.grid("| workload | `tun.FromFD` against gVisor |", true, lines...)
+	return r.grid("| workload | without offloads: `tun.FromFD` | with offloads: `tun:NAME` |", true, lines...)
 }
 
 // partialLoad returns the table of a service that is not saturated.
@@ -172,14 +173,15 @@ func (r *Result) scaling(knownMachine string) string {
 
 // The rows on the first screen of README.md.
 var (
-	tunHeadline  = Key{tunByFD, tunGVisor, "bulk-down", workload.Rate}
-	httpHeadline = Key{build, goBuild, "json-1000", workload.Rate}
-	echoHeadline = Key{dpdkServer, fStack, "dpdk-64", workload.Rate}
+	tunGSOHeadline = Key{tunByName, tunGVisorGSO, "bulk-down", workload.Rate}
+	tunHeadline    = Key{tunByFD, tunGVisor, "bulk-down", workload.Rate}
+	httpHeadline   = Key{build, goBuild, "json-1000", workload.Rate}
+	echoHeadline   = Key{dpdkServer, fStack, "dpdk-64", workload.Rate}
 )
 
 // headlineText has no absolute figure, because the machine's speed varies between rounds.
-const headlineText = `- **[VPN clients and transparent proxies](docs/guides/proxy.md)** download **%.0f times as fast as on gVisor** from a TUN
-  without offloads, which is what a phone has. With Linux's offloads on both sides, the lead is small.
+const headlineText = `- **[VPN clients and transparent proxies](docs/guides/proxy.md)** download **%.1f times as fast as on gVisor** from a TUN
+  without offloads, which is what a phone has. With Linux's offloads on both sides, the factor is %.1f.
 - **Servers that are saturated with small messages.** Unchanged net/http runs **%.1f times as fast as on the kernel**. Our event loop on DPDK echoes
   **%.1f times as fast as F-Stack**, a stack in C.
 `
@@ -187,7 +189,7 @@ const headlineText = `- **[VPN clients and transparent proxies](docs/guides/prox
 // Readme returns the generated blocks of README.md in Markdown, by their names.
 func (r *Result) Readme() map[string]string {
 	ratio := func(k Key) float64 { return r.find(k).Median }
-	return map[string]string{"headline": fmt.Sprintf(headlineText, ratio(tunHeadline), ratio(httpHeadline), ratio(echoHeadline))}
+	return map[string]string{"headline": fmt.Sprintf(headlineText, ratio(tunHeadline), ratio(tunGSOHeadline), ratio(httpHeadline), ratio(echoHeadline))}
 }
 
 // find returns the ratio of a row, which r must have.

@@ -21,8 +21,10 @@ const (
 	xdpCache   = "ours-afxdp-cache"
 	gnet       = "kernel-gnet"
 
-	tunByFD   = "ours-tun-fd"
-	tunGVisor = "gvisor-tun"
+	tunByName    = "ours-tun"
+	tunByFD      = "ours-tun-fd"
+	tunGVisor    = "gvisor-tun"
+	tunGVisorGSO = "gvisor-tun-offloads"
 
 	dpdk          = "ours-dpdk"
 	dpdkNet       = "ours-dpdk-net"
@@ -45,7 +47,8 @@ const (
 // Endings of [Row.Work].
 const (
 	byDPDK          = ", DPDK"
-	byTUN           = ", TUN without offloads"
+	byTUN           = ", TUN"
+	withOffloads    = ", with offloads"
 	byBuild         = ", packet socket, `ringtail build`"
 	onKernelAddress = ", packet socket, `--addr kernel`"
 )
@@ -60,6 +63,7 @@ var opponents = map[string]string{
 	packetNet:     "Ringtail on an address of its own",
 	"gvisor-xdp":  "gVisor's netstack",
 	tunGVisor:     "gVisor's netstack",
+	tunGVisorGSO:  "gVisor's netstack",
 	barePacket:    "busy-polled packet socket in C, no stack",
 	dpdk:          "a loop with batches",
 	dpdkNet:       "the net API",
@@ -132,12 +136,17 @@ var Rows = []Row{
 	{"a connection for each echo" + byDPDK, Key{dpdkServer, dpdkNet, "dpdk-connect", workload.Rate}, unlisted},
 	{"a connection for each echo, queue API" + byDPDK, Key{dpdk, dpdkNet, "dpdk-connect", workload.Rate}, unlisted},
 
-	// The manual's table of tunnels. It omits tun:NAME, because the proxy on gVisor has no offloads.
-	{"download" + byTUN, Key{tunByFD, tunGVisor, "bulk-down", workload.Rate}, unlisted},
-	{"upload" + byTUN, Key{tunByFD, tunGVisor, "bulk-up", workload.Rate}, unlisted},
-	{"echoes on 64 connections" + byTUN, Key{tunByFD, tunGVisor, "echo-64", workload.Rate}, unlisted},
-	{"a connection for each request" + byTUN, Key{tunByFD, tunGVisor, "connect", workload.Rate}, unlisted},
-	{"UDP echo: round trip" + byTUN, Key{tunByFD, tunGVisor, "udp-rtt", workload.P50}, unlisted},
+	// The manual's table of tunnels has a line for each of these pairs.
+	{"download" + byTUN + withOffloads, Key{tunByName, tunGVisorGSO, "bulk-down", workload.Rate}, unlisted},
+	{"download" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "bulk-down", workload.Rate}, unlisted},
+	{"upload" + byTUN + withOffloads, Key{tunByName, tunGVisorGSO, "bulk-up", workload.Rate}, unlisted},
+	{"upload" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "bulk-up", workload.Rate}, unlisted},
+	{"echoes on 64 connections" + byTUN + withOffloads, Key{tunByName, tunGVisorGSO, "echo-64", workload.Rate}, unlisted},
+	{"echoes on 64 connections" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "echo-64", workload.Rate}, unlisted},
+	{"a connection for each request" + byTUN + withOffloads, Key{tunByName, tunGVisorGSO, "connect", workload.Rate}, unlisted},
+	{"a connection for each request" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "connect", workload.Rate}, unlisted},
+	{"UDP echo: round trip" + byTUN + withOffloads, Key{tunByName, tunGVisorGSO, "udp-rtt", workload.P50}, unlisted},
+	{"UDP echo: round trip" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "udp-rtt", workload.P50}, unlisted},
 
 	{"net/http, JSON, 1,000 connections" + byBuild, Key{build, goBuild, "json-1000", workload.Rate}, unchanged},
 	{"net/http, JSON, 1,000 connections: p99" + byBuild, Key{build, goBuild, "json-1000", workload.P99}, unlisted},

@@ -6,7 +6,7 @@
 // The parts: package workload has the client, package peer the servers, package place their
 // CPUs and CPU time, package report the rows.
 //
-// The trap is the machine. Which CPUs the two ends are on changes a round trip by a factor
+// The machine adds noise. Which CPUs the two ends are on changes a round trip by a factor
 // of four, and an idle CPU takes longer to wake than a stack takes to reply. So each end is
 // bound to a CPU, and a process of the lowest class keeps the CPUs awake.
 package stacks
