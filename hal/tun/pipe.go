@@ -29,8 +29,9 @@ const pipeBatch = 128
 
 // An End is your side of a [Pipe]. It implements [Packets], and is safe for concurrent use.
 //
-// It lacks only the method Events of wireguard-go's tun.Device, whose result has another type in
-// each fork. To make a host the device of a tunnel, add that method:
+// For wireguard-go itself, use [github.com/ringtail-net/ringtail/wireguard/netstack]. For a fork, add
+// the method Events of its tun.Device, whose result has another type in each. (tailscale's fork also
+// has another Read, which you'd have to adapt.)
 //
 //	type hostTUN struct {
 //		*tun.End
@@ -40,9 +41,13 @@ const pipeBatch = 128
 //	func (t hostTUN) Events() <-chan wgtun.Event { return t.events }
 //	func (t hostTUN) Close() error               { close(t.events); return t.End.Close() }
 //
-//	tunnel := device.NewDevice(hostTUN{end, make(chan wgtun.Event)}, bind, logger)
+//	events := make(chan wgtun.Event, 1)
+//	events <- wgtun.EventUp
+//	tunnel := device.NewDevice(hostTUN{end, events}, bind, logger)
+//	defer host.Close()
 //
-// Closing the host closes the pipe, and wireguard-go then closes the tunnel.
+// Closing the host closes the pipe, and wireguard-go then closes the tunnel. Closing only the tunnel
+// leaves the host open.
 type End struct {
 	//lint:ignore U1000 other packages use it through friend.Of
 	endLink
