@@ -10,6 +10,11 @@
 // The rules cover the files of all systems and build tags, and those of nested modules.
 // Test files may import any package.
 //
+// No rule finds tests that check the same thing. To prune those, disable one check in the source at
+// a time and see which tests fail. That's cheap if you build a copy of the source once, with
+// -overlay, in which a variable selects the check. A test that is never the only one to fail is a
+// candidate: remove one at a time, and repeat. If an important check fails no test, add a case.
+//
 // Note: these tests read the working tree, not the last commit. They can fail
 // because of a file that will not be committed.
 package repotest
