@@ -9,7 +9,6 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/internal/base/gostack"
 )
 
 // Counters count forwarded traffic. Several connections may share one Counters.
@@ -60,10 +59,7 @@ func join(ctx context.Context, client, target net.Conn, first []byte, n *Counter
 		j.end(unlessExpired(copyDatagrams(client, target, &n.ToClient, &n.Dropped)))
 	} else {
 		c, t := newSide(client), newSide(target)
-		up.Go(func() {
-			gostack.Grow()
-			j.passStream(t, c, first, &n.ToTarget)
-		})
+		up.Go(func() { j.passStream(t, c, first, &n.ToTarget) })
 		j.passStream(c, t, nil, &n.ToClient)
 	}
 	up.Wait()
