@@ -38,6 +38,9 @@ func testRunsKeepDatagrams(t *testing.T) {
 		for range []int{1, 2, 70}[random.IntN(3)] {
 			b := bytes.Repeat([]byte{byte(len(sent))}, size)
 			must(source.Write(b))
+			if len(sent) == 0 {
+				time.Sleep(time.Second) // only so many datagrams can wait for ARP
+			}
 			sent = append(sent, runOfOne(b, source.LocalAddr().(*net.UDPAddr).AddrPort()))
 		}
 	}
