@@ -190,3 +190,28 @@ func TestLocalPortsShowTheServer(t *testing.T) {
 		}
 	})
 }
+
+// Once the list is replaced, the socket gets no more datagrams for other hosts, not even within a burst.
+func TestLocalPortsAreReplaced(t *testing.T) {
+	eachRig(t, func(r rig) {
+		in, c := r.intercept("udp", servesDNS), r.socket(r.udp)
+		server := must(r.proxy.ListenPacket("udp", ":53")).(*api.PacketConn)
+		for range 3 {
+			must(c.WriteToUDPAddrPort(nil, r.dns(0)))
+			expect(r.T, server, nil, r.addressOf(c))
+		}
+		in.Close()
+		in = r.intercept("udp", bySource)
+		must(c.WriteToUDPAddrPort(nil, r.dns(0)))
+		relay := accept(in)
+		expect(r.T, relay, nil, r.dns(0))
+		var burst []api.Message
+		for n := range 8 { // of rising sizes, so that they are no GSO packet
+			burst = append(burst, api.Message{Buffers: [][]byte{pattern(n + 1)}, Addr: r.dns(0)})
+		}
+		must(c.WriteBatch(burst))
+		for n := range burst {
+			expect(r.T, relay, pattern(n+1), r.dns(0))
+		}
+	})
+}

@@ -5,7 +5,6 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/api"
-	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/intercept"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
@@ -24,10 +23,7 @@ type session struct {
 	*intercept.Session
 	s       *Socket
 	expired bool
-
-	// The source address of the last write stays borrowed, so that its route can be cached.
-	route    bridge.RouteKey
-	giveBack func() // nil if route.Local is not borrowed
+	route   borrowedRoute
 }
 
 // BeginSession makes a new socket the end of an intercepted session. The socket must not be bound or
@@ -48,7 +44,7 @@ func (s *Socket) Session() *intercept.Session {
 
 // SessionExpired tells the socket that its session has closed itself.
 func (s *Socket) SessionExpired() {
-	s.session.endBorrow()
+	s.session.route.release(s.set)
 	s.session.expired = true
 }
 
@@ -58,7 +54,7 @@ func (m *session) close() {
 	if m.expired {
 		return
 	}
-	m.endBorrow()
+	m.route.release(m.s.set)
 	m.Close()
 	if gv.Linger(m.s.ep) == 0 {
 		m.Refuse()
@@ -141,33 +137,19 @@ func (m *session) prepareSend(address netip.AddrPort) (fromPort, toPort uint16, 
 	case address.Addr() != m.Peer.Addr():
 		return 0, 0, syscall.EISCONN
 	}
-	if m.giveBack == nil || m.route.Local != from.Addr() || m.route.Remote != to.Addr() {
-		m.endBorrow()
-		m.route = bridge.RouteKey{NIC: m.NIC, Local: from.Addr(), Remote: to.Addr()}
-		m.giveBack, err = m.Borrow(from.Addr(), to.Addr())
+	if !m.route.borrow(m.s.set, m.NIC, from.Addr(), to.Addr()) {
+		return 0, 0, syscall.EADDRNOTAVAIL
 	}
-	return from.Port(), to.Port(), err
-}
-
-// endBorrow returns the borrowed address, and drops the cached route that would keep it.
-func (m *session) endBorrow() {
-	if m.giveBack != nil {
-		m.s.forgetLastSend()
-		m.s.set.routes.Forget(m.route)
-		m.giveBack()
-		m.giveBack = nil
-	}
+	return from.Port(), to.Port(), nil
 }
 
 // sendByKey is Socket.sendByKey for a session.
 func (m *session) sendByKey(bufs [][]byte, n int, address netip.AddrPort, from netip.Addr) bool {
-	t := m.s.set
-	m.s.forgetLastSend()
 	fromPort, toPort, err := m.prepareSend(address)
-	if err != nil || t.ip.PathMTU(t.st, m.route.Remote) != 0 || !t.routes.Send(&m.route, fromPort, toPort, m.s.tos, bufs, n) {
+	if err != nil || !m.route.sendFast(m.s, fromPort, toPort, bufs, n) {
 		return false
 	}
-	t.lastSend = lastSend{socket: m.s, to: address, from: from, remote: m.route.Remote}
+	m.s.set.lastSend = lastSend{socket: m.s, to: address, from: from, remote: m.route.key.Remote}
 	return true
 }
 
@@ -181,7 +163,7 @@ func (m *session) send(payload opbuf.Source, address netip.AddrPort) error {
 	if err != nil {
 		return err
 	}
-	r, terr := m.route.FindRoute(s.set.st)
+	r, terr := m.route.key.FindRoute(s.set.st)
 	if terr != nil {
 		return gv.Errno(terr)
 	}

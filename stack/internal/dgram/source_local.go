@@ -6,7 +6,6 @@ import (
 	"net/netip"
 
 	"github.com/ringtail-net/ringtail/internal/base/replysource"
-	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"github.com/ringtail-net/ringtail/stack/internal/gv"
 	"github.com/ringtail-net/ringtail/stack/internal/opbuf"
 	"gvisor.dev/gvisor/pkg/tcpip"
@@ -25,25 +24,36 @@ type query struct {
 	open   uint16 // how many datagrams the program has read and not answered
 }
 
+// A localServer is the state of a socket that has read a datagram on a local port.
+type localServer struct {
+	queries replysource.Table[query] // by the client's address, as the program sees it
+	route   borrowedRoute
+}
+
 // maxAliases is how many aliases are tried. The last one is taken even if it awaits a reply.
 const maxAliases = 16
 
 // servesLocalPort reports whether the socket receives datagrams that are addressed to other hosts.
 func (s *Socket) servesLocalPort(a *addresses) bool {
-	t := s.set.Transit
-	return t != nil && s.session == nil && !s.isConnected && s.IsUDP() &&
-		t.LocalPorts.Has(header.UDPProtocolNumber, gv.Protocol(a.to), s.groupsAt.Port())
+	return s.set.Transit != nil && s.session == nil && !s.isConnected && s.IsUDP() &&
+		s.set.isLocalPort(a.to, s.groupsAt.Port())
+}
+
+// isLocalPort reports whether the host serves a UDP port at other hosts, in the IP version of a.
+func (t *Set) isLocalPort(a netip.Addr, port uint16) bool {
+	return t.Transit != nil && t.Transit.LocalPorts.Has(header.UDPProtocolNumber, gv.Protocol(a), port)
 }
 
 // rememberQuery records the destination of a datagram that the program reads, and returns the source
 // port that the program sees.
 func (s *Socket) rememberQuery(a *addresses) (port uint16) {
-	if s.queries == nil {
-		s.queries, s.maySendFast = new(replysource.Table[query]), false
+	if s.server == nil {
+		s.server = new(localServer)
+		s.forgetLastSend() // from now on, an address may be an alias
 	}
 	for try := 0; ; try++ {
 		client := netip.AddrPortFrom(a.from, aliasOf(a, try))
-		q := s.queries.Get(0, client)
+		q := s.server.queries.Get(0, client)
 		if q.server != a.to || q.port != a.fromPort {
 			if q.open > 0 && try < maxAliases {
 				continue
@@ -51,7 +61,7 @@ func (s *Socket) rememberQuery(a *addresses) (port uint16) {
 			q = query{server: a.to, port: a.fromPort}
 		}
 		q.nic, q.open = a.nic, min(q.open, math.MaxUint16-1)+1
-		s.queries.Put(0, client, q)
+		s.server.queries.Put(0, client, q)
 		return client.Port()
 	}
 }
@@ -66,38 +76,53 @@ func aliasOf(a *addresses, n int) uint16 {
 	return max(1, uint16(hash))
 }
 
-// answerQuery is send for a socket that has queries.
-func (s *Socket) answerQuery(payload opbuf.Source, to netip.AddrPort, from netip.Addr) (n int, sent bool, err error) {
-	t, q := s.set, s.queries.Get(0, to)
-	if !q.server.IsValid() {
-		return s.send(payload, to, from)
-	}
-	client := netip.AddrPortFrom(to.Addr(), q.port)
-	if t.Transit.Includes(gv.Address(client.Addr()), gv.Address(q.server)) {
-		n, sent, err = s.sendAs(payload, client, q)
-	} else {
-		if !from.IsValid() && t.ambiguous[q.server] {
-			from = q.server
-		}
-		n, sent, err = s.send(payload, client, from)
-	}
-	if q.open > 0 && (sent || err != nil) {
-		q.open--
-		s.queries.Put(0, to, q)
-	}
-	return n, sent, err
+// borrowFor sets the route for the answer to a query. It returns false unless the query was
+// addressed to another host.
+func (s *Socket) borrowFor(q query, client netip.Addr) bool {
+	return q.server.IsValid() && s.server.route.borrow(s.set, q.nic, q.server, client.Unmap().WithZone(""))
 }
 
-// sendAs is send in the name of the server of a query.
-func (s *Socket) sendAs(payload opbuf.Source, to netip.AddrPort, q query) (n int, sent bool, err error) {
-	n = payload.Len()
-	if err := s.prepareSend(n, to.Port()); err != nil {
-		return 0, false, err
+// countAnswer records that the program has answered a query of a client, or has failed to.
+func (v *localServer) countAnswer(client netip.AddrPort, q query) {
+	if q.open > 0 {
+		q.open--
+		v.queries.Put(0, client, q)
 	}
-	defer s.set.Transit.BorrowForSending(q.nic, gv.Address(q.server))()
-	key := bridge.RouteKey{NIC: q.nic, Local: q.server, Remote: to.Addr().Unmap()}
-	if err := s.sendByRoute(key, to.Port(), payload); err != nil {
-		return 0, false, err
+}
+
+// answerFast is Socket.sendByKey for a socket that serves a local port.
+func (s *Socket) answerFast(bufs [][]byte, n int, to netip.AddrPort) (sent bool) {
+	v := s.server
+	q := v.queries.Get(0, to)
+	sent = q.port != 0 && s.borrowFor(q, to.Addr()) && v.route.sendFast(s, s.boundAddress().Port, q.port, bufs, n)
+	if sent {
+		v.countAnswer(to, q)
 	}
-	return n, true, nil
+	return sent
+}
+
+// answerQuery is send for a socket that serves a local port.
+func (s *Socket) answerQuery(payload opbuf.Source, to netip.AddrPort, from netip.Addr) (n int, sent bool, err error) {
+	q := s.server.queries.Get(0, to)
+	switch {
+	case !q.server.IsValid():
+		return s.send(payload, to, from)
+	case s.borrowFor(q, to.Addr()):
+		size := payload.Len()
+		if err = s.prepareSend(size, q.port); err == nil {
+			err = s.sendByRoute(s.server.route.key, q.port, payload)
+		}
+		if err == nil {
+			n, sent = size, true
+		}
+	default:
+		if !from.IsValid() && s.set.ambiguous[q.server] {
+			from = q.server
+		}
+		n, sent, err = s.send(payload, netip.AddrPortFrom(to.Addr(), q.port), from)
+	}
+	if sent || err != nil {
+		s.server.countAnswer(to, q)
+	}
+	return n, sent, err
 }
