@@ -9,9 +9,6 @@ import (
 // Read reads from a non-blocking descriptor.
 func Read(fd int, b []byte) (int, error) { return transfer(unix.SYS_READ, fd, b) }
 
-// Readv reads from a non-blocking descriptor into several buffers.
-func Readv(fd int, v []unix.Iovec) (int, error) { return transfer(unix.SYS_READV, fd, v) }
-
 // Write writes to a non-blocking descriptor.
 func Write(fd int, b []byte) (int, error) { return transfer(unix.SYS_WRITE, fd, b) }
 

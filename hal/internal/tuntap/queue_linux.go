@@ -53,13 +53,11 @@ func (f *Format) maxReceived() int {
 	return devqueue.GSOMax + vlanTag
 }
 
-// bufferSize is the first length of a receive buffer. Without GSO packets it follows the MTU, because a
-// phone has no memory to spare.
+// bufferSize is the length of a receive buffer, which has room for any packet. That costs little, since
+// a host needs only about 70 buffers, and short packets touch only their first pages. Reading into a
+// short buffer and a spare one would cost uploads a tenth of their rate.
 func (f *Format) bufferSize() int {
-	if f.Header > 0 {
-		return f.maxReceived() + 1 // so that a packet that was cut is too long
-	}
-	return hal.EthernetHeaderLen + max(f.MTU, iplink.AnswerLen) + vlanTag
+	return f.maxReceived() + 1 // so that a packet that was cut is too long
 }
 
 // ioError returns the error for a failed read or write. EBADFD, and EFAULT while the
@@ -85,9 +83,6 @@ func NewQueue(fd int, f Format) *Queue {
 		Tx: TxQueue{format: &f, answers: answers, unread: unread, TxQueue: devqueue.NewTxQueue(devqueue.TxConfig{
 			Driver: f.Driver, Header: f.Header, MaxPacket: f.maxFrame(), GSOMax: info.GSOMax, Offloads: f.Offloads,
 		})},
-	}
-	if rest := f.maxReceived() + 1 - f.bufferSize(); rest > 0 {
-		q.Rx.overflow = make([]byte, rest)
 	}
 	answers.notify = q.Rx.CallNotify
 	q.Rx.Open(fd)

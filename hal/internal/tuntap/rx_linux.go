@@ -21,9 +21,6 @@ type RxQueue struct {
 	unread   *unread
 	pool     devqueue.Pool
 	rejected int // reads in a row that failed because no header can describe the packet
-
-	overflow []byte // takes the end of a packet that is longer than its buffer; nil if none can be
-	vectors  [2]unix.Iovec
 }
 
 // maxRejected is how many rejected reads in a row count as dropped packets. After that the
@@ -70,9 +67,6 @@ func (q *RxQueue) Rx(fs []hal.Frame) (int, error) {
 			return 0, q.format.ioError("read from", err)
 		}
 		q.rejected = 0
-		if got > len(buf) && got <= q.format.maxReceived() {
-			ref, buf = q.enlarge(ref, got)
-		}
 		meta, why, ok := q.parse(buf, got)
 		if !ok {
 			q.pool.Put(ref)
@@ -87,19 +81,14 @@ func (q *RxQueue) Rx(fs []hal.Frame) (int, error) {
 	return n, nil
 }
 
-// read reads a packet into buf and q.overflow, and returns where it ends. For a TUN it leaves room for
-// an Ethernet header at the start.
+// read reads a packet into buf, and returns where it ends. For a TUN it leaves room for an
+// Ethernet header at the start.
 func (q *RxQueue) read(fd int, buf []byte) (end int, err error) {
 	start := 0
 	if q.format.Ethernet != nil {
 		start = hal.EthernetHeaderLen
 	}
-	var n int
-	if q.overflow == nil {
-		n, err = uninterrupted(rawcall.Read, fd, buf[start:])
-	} else {
-		n, err = uninterrupted(rawcall.Readv, fd, devqueue.AppendIovecs(q.vectors[:0], [][]byte{buf[start:], q.overflow}))
-	}
+	n, err := uninterrupted(rawcall.Read, fd, buf[start:])
 	if n == 0 && err == nil {
 		// A socket stands in for the interface. It has either an empty packet, or lost its peer.
 		if hasEnded, _ := rawcall.Poll(fd, unix.POLLRDHUP); hasEnded {
@@ -107,17 +96,6 @@ func (q *RxQueue) read(fd int, buf []byte) (end int, err error) {
 		}
 	}
 	return start + n, err
-}
-
-// enlarge replaces a buffer by one that has all size bytes of the packet that was just read. Later
-// buffers are as long.
-func (q *RxQueue) enlarge(ref, size int) (int, []byte) {
-	start := q.pool.Lent(ref)
-	q.pool.Put(ref)
-	q.pool.Size = min(max(size, 2*q.pool.Size), q.format.maxReceived())
-	ref, buf, _ := q.pool.Get()
-	copy(buf[copy(buf, start):size], q.overflow)
-	return ref, buf
 }
 
 // parse checks the result of read, and returns the packet's metadata or the reason to drop it. It
