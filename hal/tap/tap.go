@@ -37,6 +37,9 @@
 // of vnet=off. Close turns the offloads of a persistent interface off again, because the next
 // program may not expect partial checksums.
 //
+// Linux queues its ACKs for you during your writes. So that they don't overflow, Tx refuses frames for up
+// to 250 ms while many packets wait for Rx. If you use the device without a host, keep calling Rx.
+//
 // Each queue is a separate file descriptor, and the kernel distributes connections over the queues.
 // Other processes can open further queues of a multi-queue interface. A host needs all the queues,
 // so in that case [hal.SetLocal], which a host calls at startup, fails with EBUSY.

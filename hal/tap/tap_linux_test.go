@@ -379,9 +379,6 @@ func TestFD(t *testing.T) {
 
 	// Another program has a queue, too.
 	ours, others := open(flags), open(flags)
-	if _, err := tuntap.SetOffloads(others, true); err != nil {
-		t.Fatal(err)
-	}
 	if err := ns.Do(func() (err error) { dev, err = Open(Config{FDs: []int{ours}}); return err }); err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,8 @@ import (
 const maxFailures = 64
 
 // fill reads packets before Rx asks for them. It reads into buffers of its own, which have room for
-// any packet: the peer may have a larger MTU, and wireguard-go panics if a packet doesn't fit. Only
-// the pages that packets reach take memory.
+// any packet: the peer may have a larger MTU, and wireguard-go panics if a packet doesn't fit. A batch
+// of 128 therefore takes 8 MiB of the heap.
 //
 // fill goes on after Close, until Read fails. The Close of d.packets may wait for a Write of the other
 // end, and that Write for a Read: wireguard-go's netstack does.

@@ -25,7 +25,9 @@ func Adopt(c Config, fds []int, kernel hal.MAC) (dev *Device, err error) {
 		}
 	}
 	if err == nil { // last, because it changes the interface
-		err = o.setFraming(o.Persist)
+		// Their opener may have set no offloads, so we do, also beside other queues. Those then
+		// depend on them, so they stay.
+		err = o.setFraming(false, o.Persist && !o.shared)
 	}
 	if err != nil {
 		if o.nl != nil {

@@ -12,16 +12,16 @@ import (
 
 // This file has the steps of an opening that follow attach.
 
-// setFraming sets the virtio-net header and the offloads, unless other queues depend on them.
+// setFraming sets the virtio-net header and the offloads, unless the opener of other queues has.
 //
 // An interface that persists remembers both, so we don't trust those of an earlier program. Nor may we
 // leave our offloads to the next one, which would read partial checksums.
-func (o *opening) setFraming(persists bool) (err error) {
+func (o *opening) setFraming(isSet, persists bool) (err error) {
 	fd, f := o.fds[0], &o.format
 	switch {
 	case o.Plain:
 		_, err = SetOffloads(fd, false)
-	case o.shared:
+	case isSet:
 		f.Header, err = headerLen(fd)
 		f.Offloads = hal.Csum | hal.TSO4 | hal.TSO6
 		o.rxOffloads = f.Offloads | hal.USO

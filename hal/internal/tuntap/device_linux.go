@@ -101,7 +101,9 @@ func (d *Device) Stats() hal.Stats {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.readLost()
-	s.Drops["rx-queue-full"] = d.lost
+	if d.index != 0 { // otherwise the interface is out of our sight
+		s.Drops["rx-queue-full"] = d.lost
+	}
 	return s
 }
 

@@ -118,7 +118,7 @@ func (o *opening) open() (*Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	setFraming := func() error { return o.setFraming(o.Persist || !o.created) }
+	setFraming := func() error { return o.setFraming(o.shared, o.Persist || !o.created) }
 	finish := func() error { return o.finish(owner) }
 	for _, step := range []func() error{o.find, o.create, o.attach, setFraming, o.prepare, finish, o.configure} {
 		if err := step(); err != nil {
