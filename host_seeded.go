@@ -59,7 +59,8 @@ func (h *Host) joinSearch(c *Config, dev hal.Device, faults wrap.Faults) {
 	linkDelay := 2 * c.test.link.Faults.Delay // the peer's frames take as long
 	linkLoses := c.test.losses != nil || c.test.link.Faults.Drop > 0
 	h.reportFaults = func(f wrap.Faults) {
-		search.Faulty(roundTripDelay(f)+linkDelay, hasOwnSeed, f.Drop > 0 || f.Corrupt > 0 || linkLoses)
+		loses := f.Drop > 0 || f.Corrupt > 0 || f.Rate > 0 // a rate has a queue, which may overflow
+		search.Faulty(roundTripDelay(f)+linkDelay, hasOwnSeed, loses || linkLoses)
 	}
 	if injectsFaults(c.Faults) || c.test.hasLink() {
 		h.reportFaults(faults)

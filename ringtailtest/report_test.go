@@ -113,6 +113,12 @@ var reports = []mistake{
 	{"corrupted", lines(`CORRUPTED +UDP "a"`), sending(ringtailtest.Link{Faults: "corrupt=100%"}, "udp", "a")},
 	{"duplicated", lines(`duplicated, reordered +UDP "a"`), sending(ringtailtest.Link{Faults: "dup=100%,reorder=100%"}, "udp", "a")},
 	{"on its way", lines(`still in flight +UDP "a"`), sending(ringtailtest.Link{Faults: "delay=1s"}, "udp", "a")},
+	{"equal packets", lines(`UDP "a"`, `still in flight +UDP "a"`), failAfter(ringtailtest.Link{Faults: "delay=1s"}, "udp", func(_ *testing.T, k talk) {
+		io.WriteString(k, "a")
+		time.Sleep(500 * time.Millisecond)
+		io.WriteString(k, "a")
+		time.Sleep(750 * time.Millisecond)
+	})},
 	{"held by the receiver", lines(`still in flight +UDP "a"`), failAfter(near, "udp", func(_ *testing.T, k talk) {
 		k.server.SetFaults("delay=1s")
 		k.send("a")

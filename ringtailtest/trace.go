@@ -89,7 +89,7 @@ func (t *trace) watch(at step, frame []byte, now time.Time, fate *wrap.Fate) {
 	case at == atSender:
 		t.add(&h, frame, now).suffer(fate)
 	default:
-		i := t.index(&h.id)
+		i := t.index(&h.id, at)
 		if i < 0 { // later packets have taken its place
 			return
 		}
@@ -199,14 +199,18 @@ func (t *trace) addACK(h *header, frame []byte, now time.Time, fate *wrap.Fate) 
 	t.add(h, frame, now).suffer(fate)
 }
 
-// index returns the index of the newest packet with this ID that is still on its way, or -1.
-func (t *trace) index(id *packetID) int {
+// index returns the index of the packet with this ID that is still on its way, or -1. Of several, the
+// link has the newest, because it follows the sender at once. The receiver has the oldest.
+func (t *trace) index(id *packetID, at step) (found int) {
+	found = -1
 	for i := len(t.packets) - 1; i >= 0; i-- {
 		if p := &t.packets[i]; p.id.number == id.number && p.id == *id && p.harm == "" && p.arrives.IsZero() {
-			return i
+			if found = i; at == onLink {
+				break
+			}
 		}
 	}
-	return -1
+	return found
 }
 
 // noteCut compares packet i with its frame on the link. If the frame is shorter, the link has cut

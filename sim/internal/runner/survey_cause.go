@@ -24,6 +24,9 @@ const (
 	// unlistedLosses follows a cause if hosts that the test has opened itself can lose frames.
 	unlistedLosses = "frames that Config.Faults has lost or delayed may be a cause too; only package sim lists them"
 
+	// unlistedDelays replaces unlistedLosses if those hosts lose nothing.
+	unlistedDelays = "perhaps frames that Config.Faults has delayed, reordered or duplicated; only package sim lists them"
+
 	// ruleOutFaults replaces the guess that a particular loss is the cause, if every seed fails.
 	ruleOutFaults = "every seed fails, so first try the test on a link without faults"
 )
@@ -66,10 +69,13 @@ func (h bubbleHosts) cause(ds []decision.Decision, inEverySeed bool) (lines []st
 	}
 	add(noPreemption)
 	add(h.link.Cut)
-	if inEverySeed && h.losses() != "" {
+	switch losses := h.losses(); {
+	case losses == "" && h.link.Test == "":
+		add(unlistedDelays)
+	case losses != "" && inEverySeed:
 		add(ruleOutFaults)
-	} else {
-		add(h.losses())
+	default:
+		add(losses)
 	}
 	if h.needsSeeds {
 		add("to repeat this run under go test, set Config.Seed of the hosts, in the order of Open:")

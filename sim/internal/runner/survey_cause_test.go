@@ -90,3 +90,12 @@ func TestRepeatedSeedLeavesItsOwnFiles(t *testing.T) {
 		t.Errorf("the file holds %q, %v; want %q", got, err, want)
 	}
 }
+
+func TestCauseWithoutDecisionsNamesOwnFaults(t *testing.T) {
+	for losesFrames, want := range map[bool]string{true: unlistedLosses, false: unlistedDelays} {
+		got := bubbleHosts{hasFaults: true, losesFrames: losesFrames}.cause(nil, false)
+		if !slices.Equal(got, []string{noPreemption, want}) {
+			t.Errorf("the cause is %q", got)
+		}
+	}
+}
