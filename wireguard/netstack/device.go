@@ -31,9 +31,8 @@ func CreateNetTUN(localAddresses, dnsServers []netip.Addr, mtu int) (wgtun.Devic
 		return nil, nil, fmt.Errorf("netstack: %w", err)
 	}
 	link := friend.Of(end).Device()
-	link.Rx.MaxFrame = hal.EthernetHeaderLen + math.MaxUint16 // a peer may have a larger MTU
-	link.Rx.CsumValid = true                                  // Poly1305 has verified every byte
-	link.Filter = func(frame []byte) bool {                   // a new host's reports would begin a handshake
+	link.Rx.CsumValid = true                // Poly1305 has verified every byte
+	link.Filter = func(frame []byte) bool { // a new host's reports would begin a handshake
 		return !iphdr.IsListenerReport(frame[hal.EthernetHeaderLen:])
 	}
 

@@ -28,6 +28,7 @@
 //   - A name may end with a dot. A dial races its IPv6 and IPv4 addresses (RFC 8305).
 //   - localhost and the loopback addresses reach the Net's own listeners.
 //   - A PingConn has write deadlines.
+//   - As with Linux's WireGuard, the checksums of packets from the tunnel are not verified.
 //
 // [CreateNetTUN] refuses an MTU below 68, including 0, and ignores IPv6 addresses if the MTU is
 // below 1280. The device's name is "ringtail". Its host has the default limits, such as 65,536
