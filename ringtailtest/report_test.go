@@ -119,6 +119,20 @@ var reports = []mistake{
 		io.WriteString(k, "a")
 		time.Sleep(750 * time.Millisecond)
 	})},
+	{"equal packets around a restart", lines(`still in flight +UDP "a"`, `UDP "a"`), failAfter(near, "udp", func(_ *testing.T, k talk) {
+		k.send("w")
+		k.server.Close()
+		k.send("a")
+		k.network.Host("server")
+		k.send("a")
+	})},
+	{"released early", lines(`UDP "a"`, `UDP "b"`), failAfter(near, "udp", func(_ *testing.T, k talk) {
+		k.send("w") // resolves the address
+		k.client.SetFaults("delay=1h")
+		k.send("a")
+		k.client.SetFaults("off")
+		k.send("b")
+	})},
 	{"held by the receiver", lines(`still in flight +UDP "a"`), failAfter(near, "udp", func(_ *testing.T, k talk) {
 		k.server.SetFaults("delay=1s")
 		k.send("a")

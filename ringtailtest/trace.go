@@ -89,7 +89,7 @@ func (t *trace) watch(at step, frame []byte, now time.Time, fate *wrap.Fate) {
 	case at == atSender:
 		t.add(&h, frame, now).suffer(fate)
 	default:
-		i := t.index(&h.id, at)
+		i := t.index(&h.id, now)
 		if i < 0 { // later packets have taken its place
 			return
 		}
@@ -199,13 +199,14 @@ func (t *trace) addACK(h *header, frame []byte, now time.Time, fate *wrap.Fate) 
 	t.add(h, frame, now).suffer(fate)
 }
 
-// index returns the index of the packet with this ID that is still on its way, or -1. Of several, the
-// link has the newest, because it follows the sender at once. The receiver has the oldest.
-func (t *trace) index(id *packetID, at step) (found int) {
+// index returns the index of the packet with this ID that takes its next step now, or -1. That is the
+// newest one that is due, because older ones went to a closed host. If none is due, SetFaults has
+// shortened a delay, so it is the oldest.
+func (t *trace) index(id *packetID, now time.Time) (found int) {
 	found = -1
 	for i := len(t.packets) - 1; i >= 0; i-- {
 		if p := &t.packets[i]; p.id.number == id.number && p.id == *id && p.harm == "" && p.arrives.IsZero() {
-			if found = i; at == onLink {
+			if found = i; !p.due.After(now) {
 				break
 			}
 		}

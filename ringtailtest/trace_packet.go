@@ -29,6 +29,7 @@ type packet struct {
 	tail [16]byte
 
 	sent, arrives   time.Time // arrives is zero until the receiver has the frame
+	due             time.Time // when it takes its next step
 	harm            string    // why it never arrives intact, or empty
 	part            int       // 1 or 2 if the link has cut its segment
 	laterACKs       int       // see trace.addACK
@@ -104,6 +105,7 @@ func (p *packet) keep(h *header, frame []byte) {
 func (p *packet) suffer(fate *wrap.Fate) {
 	switch {
 	case !isHarmful(fate):
+		p.due = fate.At
 		p.isDuplicated = p.isDuplicated || fate.Twice
 		p.isReordered = p.isReordered || fate.Late
 	case p.isDuplicated:
