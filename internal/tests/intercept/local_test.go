@@ -215,3 +215,32 @@ func TestLocalPortsAreReplaced(t *testing.T) {
 		}
 	})
 }
+
+// The host keeps the route of its last answer, which must serve neither the next client nor a
+// datagram that exceeds the path's MTU.
+func TestLocalPortsAnswerEachClient(t *testing.T) {
+	for _, f := range families {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWire(t)
+			must(w.proxy.Intercept("udp", servesDNS))
+			go serveUDP(must(w.proxy.ListenPacket("udp", ":53")))
+			ask := func(client netip.Addr, size int) (answer []byte) {
+				w.send(packet(netip.AddrPortFrom(client, 5), f.dns(0), protoUDP, pattern(size)))
+				return <-w.in
+			}
+			addresses := map[bool]int{true: 12, false: 8}[f.client.Is4()] // their offset in the IP header
+			for _, client := range []netip.Addr{f.client, f.client, f.client.Next(), f.client} {
+				want := slices.Concat(f.remote.AsSlice(), client.AsSlice())
+				if got := ask(client, 40)[addresses:][:len(want)]; !slices.Equal(got, want) {
+					t.Errorf("the answer to %v has the addresses %x, want %x", client, got, want)
+				}
+			}
+
+			tooBig := map[bool][]byte{true: {3, 4, 6: 1280 >> 8, 7: 0}, false: {2, 6: 1280 >> 8, 7: 0}}[f.client.Is4()]
+			w.send(packet(netip.AddrPortFrom(f.client, 0), f.dns(0), f.protoICMP(), append(tooBig, ask(f.client, 1400)[:200]...)))
+			if n := len(ask(f.client, 1400)); n > 1280 {
+				t.Errorf("%s: a packet of %d bytes follows the report of an MTU of 1280", f.udp, n)
+			}
+		})
+	}
+}
