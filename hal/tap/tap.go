@@ -35,7 +35,7 @@
 // On Linux, the driver exchanges GSO packets with virtio-net headers and partial checksums, so one
 // system call carries up to 64 KiB of TCP or UDP payload. Bulk throughput is about ten times that
 // of vnet=off. Close turns the offloads of a persistent interface off again, because the next
-// program may not expect partial checksums.
+// program may not expect partial checksums. If you inherit only some of its queues, they stay on.
 //
 // Linux queues its ACKs for you during your writes. So that they don't overflow, Tx refuses frames for up
 // to 250 ms while many packets wait for Rx. If you use the device without a host, keep calling Rx.
