@@ -6,7 +6,7 @@ import "fmt"
 // first needed, and lent by number. Only the queue's user calls the methods. The buffer
 // that was returned last is lent first, because it is still in the CPU's cache.
 type Pool struct {
-	Size  int // of a buffer, in bytes
+	Size  int // of a buffer, in bytes; if it is raised, Get replaces the shorter buffers
 	Limit int // how many buffers there are at most
 
 	bufs [][]byte
@@ -19,6 +19,9 @@ func (p *Pool) Get() (ref int, buf []byte, ok bool) {
 	if n := len(p.free); n > 0 {
 		ref = p.free[n-1]
 		p.free = p.free[:n-1]
+		if len(p.bufs[ref]) < p.Size {
+			p.bufs[ref] = make([]byte, p.Size)
+		}
 	} else if ref = len(p.bufs); ref < p.Limit {
 		p.bufs = append(p.bufs, make([]byte, p.Size))
 		p.lent = append(p.lent, false)

@@ -53,11 +53,13 @@ func (f *Format) maxReceived() int {
 	return devqueue.GSOMax + vlanTag
 }
 
-// bufferSize is the length of a receive buffer, which has room for any packet. That costs little, since
-// a host needs only about 70 buffers, and short packets touch only their first pages. Reading into a
-// short buffer and a spare one would cost uploads a tenth of their rate.
+// bufferSize is the first length of a receive buffer. Without GSO packets it follows the MTU, because a
+// phone has no memory to spare.
 func (f *Format) bufferSize() int {
-	return f.maxReceived() + 1 // so that a packet that was cut is too long
+	if f.Header > 0 {
+		return f.maxReceived() + 1 // so that a packet that was cut is too long
+	}
+	return hal.EthernetHeaderLen + max(f.MTU, iplink.AnswerLen) + vlanTag
 }
 
 // ioError returns the error for a failed read or write. EBADFD, and EFAULT while the
@@ -83,6 +85,9 @@ func NewQueue(fd int, f Format) *Queue {
 		Tx: TxQueue{format: &f, answers: answers, unread: unread, TxQueue: devqueue.NewTxQueue(devqueue.TxConfig{
 			Driver: f.Driver, Header: f.Header, MaxPacket: f.maxFrame(), GSOMax: info.GSOMax, Offloads: f.Offloads,
 		})},
+	}
+	if f.Header == 0 {
+		q.Rx.longest = make([]byte, f.maxReceived()+1)
 	}
 	answers.notify = q.Rx.CallNotify
 	q.Rx.Open(fd)

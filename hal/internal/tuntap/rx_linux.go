@@ -12,7 +12,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
-// RxQueue reads each packet straight into the buffer that it lends.
+// RxQueue lends each packet in a buffer of its own.
 type RxQueue struct {
 	devqueue.QueueFD
 	devqueue.Counters
@@ -21,6 +21,10 @@ type RxQueue struct {
 	unread   *unread
 	pool     devqueue.Pool
 	rejected int // reads in a row that failed because no header can describe the packet
+
+	// longest has room for any packet, and is nil if the pool's buffers have. Copying from it is cheaper
+	// than a readv into a short buffer and a spare one.
+	longest []byte
 }
 
 // maxRejected is how many rejected reads in a row count as dropped packets. After that the
@@ -52,6 +56,9 @@ func (q *RxQueue) Rx(fs []hal.Frame) (int, error) {
 			n, bytes = n+1, bytes+len(answer)
 			continue
 		}
+		if q.longest != nil {
+			buf = q.longest
+		}
 		got, err := q.read(fd, buf)
 		if err != nil {
 			q.pool.Put(ref)
@@ -72,6 +79,9 @@ func (q *RxQueue) Rx(fs []hal.Frame) (int, error) {
 			q.pool.Put(ref)
 			q.CountDrop(why)
 			continue
+		}
+		if q.longest != nil {
+			ref, buf = q.keep(ref, buf[:got])
 		}
 		size := got - q.format.Header
 		fs[n] = hal.NewFrame(buf, q.format.Header, size, uint64(ref))
@@ -96,6 +106,19 @@ func (q *RxQueue) read(fd int, buf []byte) (end int, err error) {
 		}
 	}
 	return start + n, err
+}
+
+// keep copies a frame into the buffer ref. If that is too short, it takes a longer one, and later
+// buffers are as long.
+func (q *RxQueue) keep(ref int, frame []byte) (int, []byte) {
+	buf := q.pool.Lent(ref)
+	if len(frame) > len(buf) {
+		q.pool.Put(ref)
+		q.pool.Size = min(max(len(frame), 2*q.pool.Size), q.format.maxReceived())
+		ref, buf, _ = q.pool.Get()
+	}
+	copy(buf, frame)
+	return ref, buf
 }
 
 // parse checks the result of read, and returns the packet's metadata or the reason to drop it. It
