@@ -244,3 +244,22 @@ func TestLocalPortsAnswerEachClient(t *testing.T) {
 		})
 	}
 }
+
+// A client keeps its own port unless another of its queries is open, and a source that no client can
+// have is dropped.
+func TestLocalPortsShowTheClient(t *testing.T) {
+	for _, f := range families {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWire(t)
+			must(w.proxy.Intercept("udp", servesDNS))
+			server, client := must(w.proxy.ListenPacket("udp", ":53")).(*api.PacketConn), netip.AddrPortFrom(f.client, 5)
+			loopback := netip.MustParseAddrPort(map[bool]string{true: "127.0.0.1:5", false: "[::1]:5"}[f.client.Is4()])
+			for _, n := range []int{0, 0, 1} {
+				w.send(packet(loopback, f.dns(n), protoUDP, nil), packet(client, f.dns(n), protoUDP, nil))
+				expect(t, server, nil, client)
+				must(server.WriteToUDPAddrPort(nil, client))
+				<-w.in
+			}
+		})
+	}
+}
