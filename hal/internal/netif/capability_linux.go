@@ -9,8 +9,6 @@ var capabilities = map[string]int{
 	"CAP_IPC_LOCK":  unix.CAP_IPC_LOCK,
 	"CAP_SYS_ADMIN": unix.CAP_SYS_ADMIN,
 	"CAP_BPF":       unix.CAP_BPF,
-
-	"CAP_NET_BIND_SERVICE": unix.CAP_NET_BIND_SERVICE,
 }
 
 // Missing returns those of the named capabilities that this thread lacks. CAP_SYS_ADMIN replaces
