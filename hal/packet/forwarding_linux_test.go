@@ -125,6 +125,27 @@ func TestPausesWhileKernelForwards(t *testing.T) {
 	}
 }
 
+// Linux silently deletes the IPv4 routes of a link that goes down, and those of a deleted next hop.
+func TestPausesWhenRouteVanishes(t *testing.T) {
+	for name, c := range map[string]struct{ route, remove string }{
+		"link":     {"ip route add 10.78.0.2 dev veth0", "ip link set veth0 down; ip link set veth0 up"},
+		"next hop": {"ip nexthop add id 7 dev veth0; ip route add 10.78.0.2 nhid 7", "ip nexthop del id 7"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ours, _ := dedicatedNIC(t)
+			// The notifications about IPv6's routes would cause a check too.
+			netiftest.Shell(ours, "sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.disable_ipv6=1; "+c.route)
+			dev := netiftest.Open(t, ours, "packet:veth0")
+			if err := hal.SetLocal(dev, hal.Local{Addrs: []netip.Addr{four}}); err != nil {
+				t.Fatal(err)
+			}
+			netiftest.Shell(ours, c.remove)
+			testenv.WaitUntil(t, "the device pauses", func() bool { return dev.Info().Paused != "" })
+		})
+	}
+}
+
 // Not every remedy causes a notification about routing. Joining a bridge is one that doesn't.
 func TestPauseEndsWithoutNotification(t *testing.T) {
 	ours, _ := dedicatedNIC(t)
