@@ -111,25 +111,32 @@ func TestLimitsAreLogged(t *testing.T) {
 	}
 }
 
-// overflowed is a device whose receive ring has dropped frames.
-type overflowed struct{ hal.Device }
+// overflowed is a device whose receive queue has dropped frames.
+type overflowed struct {
+	hal.Device
+	reason string
+}
 
 func (d overflowed) Unwrap() hal.Device { return d.Device }
 
-func (overflowed) Stats() hal.Stats { return hal.Stats{Drops: map[string]uint64{"rx-ring-full": 7}} }
+func (d overflowed) Stats() hal.Stats { return hal.Stats{Drops: map[string]uint64{d.reason: 7}} }
 
-// The device counts these drops without telling the host.
-func TestFullReceiveRingIsLogged(t *testing.T) {
-	var cfg Config
-	log := logTo(&cfg)
-	w := newWorld(t, 1)
-	w.dev = overflowed{w.dev}
-	c := w.newPeer(cfg, "IPv4")
-	for range 2 * turnFrames {
-		c.send(c.datagramFrame(c.hostAddr.Addr()))
+// The device counts these drops without telling the host, and the drivers have several names for them.
+func TestFullReceiveQueueIsLogged(t *testing.T) {
+	for _, reason := range []string{"rx-queue-full", "rx-ring-full", "rx-copy-queue-full", "rx-missed"} {
+		t.Run(reason, func(t *testing.T) {
+			var cfg Config
+			log := logTo(&cfg)
+			w := newWorld(t, 1)
+			w.dev = overflowed{w.dev, reason}
+			c := w.newPeer(cfg, "IPv4")
+			for range 2 * turnFrames {
+				c.send(c.datagramFrame(c.hostAddr.Addr()))
+			}
+			c.settle()
+			c.mustHaveLogged(log, "device's receive queue", "count=7")
+		})
 	}
-	c.settle()
-	c.mustHaveLogged(log, "device's receive queue", "count=7")
 }
 
 // shaped is a device that drops packets for a slow peer.
