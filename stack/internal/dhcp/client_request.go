@@ -4,6 +4,7 @@ package dhcp
 
 import (
 	"encoding/binary"
+	"math"
 	"net/netip"
 	"time"
 
@@ -22,6 +23,9 @@ const (
 	afterDecline       = 10 * time.Second // the pause after a DHCPDECLINE
 	minRenewalInterval = time.Minute      // the shortest time between requests to extend the lease
 )
+
+// leastMaxSize is the least value of the option "maximum message size" (RFC 2132, section 9.10).
+const leastMaxSize = 576
 
 // delay returns how long to wait for a reply to the n-th message in a row, counted
 // from 1.
@@ -166,6 +170,9 @@ func (c *Client) newRequest(k dhcpv4.MessageType, secs uint16) *dhcpv4.DHCPv4 {
 		dhcpv4.OptionRenewTimeValue,
 		dhcpv4.OptionRebindingTimeValue,
 	))
+	// Without this option, a server leaves out the routes that don't fit into the minimum. The size
+	// includes the IP and UDP headers (RFC 3442).
+	m.UpdateOption(dhcpv4.OptMaxMessageSize(uint16(min(max(c.cfg.MTU, leastMaxSize), math.MaxUint16))))
 	if c.cfg.HostName != "" {
 		m.UpdateOption(dhcpv4.OptHostName(c.cfg.HostName))
 	}

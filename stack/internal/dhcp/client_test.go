@@ -149,6 +149,9 @@ func TestRequests(t *testing.T) {
 				t.Errorf("%s: option %v: %v, want %v", what, o, got, want)
 			}
 		}
+		if r.last.Options.Has(dhcpv4.OptionMaximumDHCPMessageSize) != r.last.Options.Has(parameters) {
+			t.Errorf("%s: the maximum size belongs into the messages that get a reply", what)
+		}
 		if len(r.step.Message) < 300 { // RFC 951; there are relays that drop shorter ones
 			t.Errorf("%s has %d bytes", what, len(r.step.Message))
 		}
@@ -537,19 +540,23 @@ func TestTimeJumps(t *testing.T) {
 // not fit its request.
 func TestOthersAreIgnored(t *testing.T) {
 	for name, change := range map[string]func(*dhcpv4.DHCPv4){
-		"other exchange":      func(m *dhcpv4.DHCPv4) { m.TransactionID[3]++ },
-		"other link address":  func(m *dhcpv4.DHCPv4) { m.ClientHWAddr[5]++ },
-		"other identifier":    func(m *dhcpv4.DHCPv4) { set(m, dhcpv4.OptionClientIdentifier, append([]byte(nil), ourMAC[:]...)) },
-		"empty identifier":    func(m *dhcpv4.DHCPv4) { set(m, dhcpv4.OptionClientIdentifier, nil) },
-		"a client's":          func(m *dhcpv4.DHCPv4) { m.OpCode = dhcpv4.OpcodeBootRequest },
-		"ack to a discover":   func(m *dhcpv4.DHCPv4) { m.UpdateOption(dhcpv4.OptMessageType(ack)) },
-		"nak to a discover":   func(m *dhcpv4.DHCPv4) { m.UpdateOption(dhcpv4.OptMessageType(nak)) },
-		"discover":            func(m *dhcpv4.DHCPv4) { m.UpdateOption(dhcpv4.OptMessageType(discover)) },
-		"unknown kind":        func(m *dhcpv4.DHCPv4) { m.UpdateOption(dhcpv4.OptMessageType(99)) },
-		"no server":           func(m *dhcpv4.DHCPv4) { m.DeleteOption(dhcpv4.OptionServerIdentifier) },
-		"server 0.0.0.0":      func(m *dhcpv4.DHCPv4) { set(m, dhcpv4.OptionServerIdentifier, make([]byte, 4)) },
-		"no address":          func(m *dhcpv4.DHCPv4) { m.YourIPAddr = nil },
-		"a group":             func(m *dhcpv4.DHCPv4) { m.YourIPAddr = net.IP{224, 0, 0, 1} },
+		"other exchange":     func(m *dhcpv4.DHCPv4) { m.TransactionID[3]++ },
+		"other link address": func(m *dhcpv4.DHCPv4) { m.ClientHWAddr[5]++ },
+		"other identifier":   func(m *dhcpv4.DHCPv4) { set(m, dhcpv4.OptionClientIdentifier, append([]byte(nil), ourMAC[:]...)) },
+		"empty identifier":   func(m *dhcpv4.DHCPv4) { set(m, dhcpv4.OptionClientIdentifier, nil) },
+		"a client's":         func(m *dhcpv4.DHCPv4) { m.OpCode = dhcpv4.OpcodeBootRequest },
+		"ack to a discover":  func(m *dhcpv4.DHCPv4) { m.UpdateOption(dhcpv4.OptMessageType(ack)) },
+		"nak to a discover":  func(m *dhcpv4.DHCPv4) { m.UpdateOption(dhcpv4.OptMessageType(nak)) },
+		"discover":           func(m *dhcpv4.DHCPv4) { m.UpdateOption(dhcpv4.OptMessageType(discover)) },
+		"unknown kind":       func(m *dhcpv4.DHCPv4) { m.UpdateOption(dhcpv4.OptMessageType(99)) },
+		"no server":          func(m *dhcpv4.DHCPv4) { m.DeleteOption(dhcpv4.OptionServerIdentifier) },
+		"server 0.0.0.0":     func(m *dhcpv4.DHCPv4) { set(m, dhcpv4.OptionServerIdentifier, make([]byte, 4)) },
+		"no address":         func(m *dhcpv4.DHCPv4) { m.YourIPAddr = nil },
+		"a group":            func(m *dhcpv4.DHCPv4) { m.YourIPAddr = net.IP{224, 0, 0, 1} },
+		"broadcast": func(m *dhcpv4.DHCPv4) {
+			m.YourIPAddr = net.IPv4bcast
+			set(m, dhcpv4.OptionSubnetMask, Broadcast.AsSlice())
+		},
 		"loopback":            func(m *dhcpv4.DHCPv4) { m.YourIPAddr = net.IP{127, 0, 0, 1} },
 		"the network":         func(m *dhcpv4.DHCPv4) { m.YourIPAddr = net.IP{10, 0, 0, 0} },
 		"all of the network":  func(m *dhcpv4.DHCPv4) { m.YourIPAddr = net.IP{10, 0, 0, 255} },

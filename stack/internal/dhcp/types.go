@@ -16,6 +16,8 @@ type Config struct {
 	ID []byte
 	// HostName is sent to servers (option 12), unless it is empty.
 	HostName string
+	// MTU is the size of the longest IP packet that the caller can pass on unfragmented, in bytes.
+	MTU int
 	// Rand returns random numbers for transaction IDs and for the jitter of delays. An attacker
 	// who can predict the numbers can respond in place of a server.
 	Rand func() uint32
