@@ -11,6 +11,7 @@ import (
 	"github.com/ringtail-net/ringtail/hal/internal/blocking"
 	"github.com/ringtail-net/ringtail/hal/internal/devqueue"
 	"github.com/ringtail-net/ringtail/hal/internal/speckey"
+	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
 func init() {
@@ -74,10 +75,17 @@ func open(s hal.Spec) (hal.Device, error) {
 	if err != nil {
 		return nil, err
 	}
-	if d.Device, err = newDevice("vm", f, Config{Name: path, MAC: mac, MTU: s.Int("mtu", 0), CsumValid: true}); err != nil {
+	if d.Device, err = newDevice("vm", f, Config{Name: path, MAC: mac, MTU: s.Int("mtu", 0)}, markPartial); err != nil {
 		return nil, err
 	}
 	return d, nil
+}
+
+// markPartial recognizes the partial checksums of libkrun, which strips the virtio-net header that
+// would announce them. The host verifies all others, because a guest may forward damaged packets.
+func markPartial(frame []byte) hal.Meta {
+	m, _ := offload.Partial(frame)
+	return m
 }
 
 // stableMAC returns an address for one end of a socket. It is the same after a restart, because the peer keeps it in its

@@ -31,8 +31,8 @@ type Config struct {
 	MAC  hal.MAC // of our end; zero: a random one
 	MTU  int     // longest IP packet to send, from 68 to 65520 bytes; 0: 1500
 
-	// CsumValid makes the host accept received TCP and UDP checksums without verifying them. Set it if the frames
-	// have crossed no wire.
+	// CsumValid makes the host accept received TCP and UDP checksums without verifying them. Set it only if
+	// their sender has verified them. A guest that routes or bridges passes damaged packets on.
 	CsumValid bool
 }
 
@@ -46,20 +46,25 @@ const (
 
 // New returns a device that carries the frames of f. The device owns f: Close closes it, and New does if it fails.
 func New(f Frames, c Config) (hal.Device, error) {
-	d, err := newDevice(cmp.Or(c.Name, "frames"), f, c)
+	var metaOf func([]byte) hal.Meta
+	if c.CsumValid {
+		metaOf = func([]byte) hal.Meta { return hal.Meta{CsumValid: true} }
+	}
+	d, err := newDevice(cmp.Or(c.Name, "frames"), f, c, metaOf)
 	if err != nil {
 		return nil, err
 	}
 	return d, nil
 }
 
-func newDevice(driver string, f Frames, c Config) (*blocking.Device, error) {
+// newDevice is New for any driver. metaOf describes the checksum of a received frame, and may be nil.
+func newDevice(driver string, f Frames, c Config, metaOf func([]byte) hal.Meta) (*blocking.Device, error) {
 	info := hal.Info{Driver: driver, Name: c.Name, MAC: c.MAC, MTU: cmp.Or(c.MTU, defaultMTU)}
 	if c.MAC == (hal.MAC{}) {
 		rand.Read(info.MAC[1:])
 		info.MAC[0] = localMAC
 	}
-	if c.CsumValid {
+	if metaOf != nil {
 		info.RxOffloads = hal.Csum
 	}
 	err := info.MAC.Check()
@@ -77,6 +82,7 @@ func newDevice(driver string, f Frames, c Config) (*blocking.Device, error) {
 	d := blocking.NewDevice(info, blocking.Config{
 		Name: name, Buffer: hal.EthernetHeaderLen + defaultMTU, Batch: batch,
 	}, f)
+	d.Rx.MetaOf = metaOf
 	go d.Fill(f.Read)
 	go d.Drain(f.Write)
 	return d, nil

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
+	"github.com/ringtail-net/ringtail/internal/base/iphdr"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -94,15 +96,27 @@ func TestStreamLengths(t *testing.T) {
 	e.dial().isServed()
 }
 
-func TestChecksumsAreNotVerified(t *testing.T) {
+func TestOnlyPartialChecksumsAreTrusted(t *testing.T) {
 	e := openEnd(t, "vm:"+testenv.SocketPath(t))
-	e.dial().send(frameOf('a', 60))
+	g := e.dial()
 	rx, _, err := e.Queue(0)
 	e.check(err)
-	fs := make([]hal.Frame, 1)
-	testenv.WaitUntil(t, "a frame", func() bool { n, _ := rx.Rx(fs); return n > 0 })
-	if !fs[0].Meta.CsumValid {
-		t.Error("the host would drop libkrun's frames for their checksums")
+	const size = 60_000 // of a TCP segment, which libkrun doesn't split
+	ip := []byte{0: 0x60, 4: size >> 8, size & 0xff, iphdr.TCP, 64, 0xfd, 23: 1, 0xfd, 39: 2}
+	var pseudo offload.Sum
+	pseudo.Add(ip[8:])
+	pseudo.AddUint16(size)
+	pseudo.AddUint16(iphdr.TCP)
+	for checksum, want := range map[uint16]offload.Verdict{pseudo.Fold(): offload.Valid, 1: offload.Bad} {
+		tcp := frameOf(0x50, size)
+		binary.BigEndian.PutUint16(tcp[16:], checksum)
+		g.send(slices.Concat([]byte{12: 0x86, 0xdd}, ip, tcp))
+		fs := make([]hal.Frame, 1)
+		testenv.WaitUntil(t, "a frame", func() bool { n, _ := rx.Rx(fs); return n > 0 })
+		if got := offload.Verify(fs); got != want {
+			t.Errorf("a segment with the checksum %#x is %v, want %v", checksum, got, want)
+		}
+		rx.Release(fs)
 	}
 }
 
