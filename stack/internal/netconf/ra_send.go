@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
@@ -71,6 +70,7 @@ func (i *iface) advertisedAddrs() (addrs []netip.Addr) {
 func (i *iface) isRouter() bool { return i.advertiser != nil }
 
 func (a *advertiser) tick() {
+	a.i.provideLinkLocal()
 	hasSource := a.send(hal.MAC{})
 	if hasSource {
 		a.timer.Reset(advertiseInterval)
@@ -94,12 +94,12 @@ func (a *advertiser) stop() {
 // interface has no link-local address yet, which the message needs as its source.
 func (a *advertiser) send(to hal.MAC) bool {
 	i := a.i
-	k := slices.IndexFunc(i.auto, func(a autoAddr) bool { return a.usable && a.Addr().IsLinkLocalUnicast() })
-	if k >= 0 && i.failed == nil {
-		i.sendNDP(header.ICMPv6RouterAdvert, to, i.auto[k].Addr(), header.IPv6AllNodesMulticastAddress, a.body(),
+	from := i.linkLocal()
+	if from.IsValid() && i.failed == nil {
+		i.sendNDP(header.ICMPv6RouterAdvert, to, from, header.IPv6AllNodesMulticastAddress, a.body(),
 			header.NDPSourceLinkLayerAddressOption(i.bridge.LinkAddress()))
 	}
-	return k >= 0
+	return from.IsValid()
 }
 
 // body returns the body of an advertisement (RFC 4861, section 4.2), with options for the MTU, the
