@@ -21,6 +21,7 @@ type lan struct {
 	*testing.T
 	client        *api.Net // 10.0.0.2 and fd00::2
 	first, second *api.Net // 10.0.0.53 and fd00::53, with server; 10.0.0.54 and fd00::54
+	clientHost    *stack.Host
 	server        *nameServer
 	begin         time.Time
 	sockets       func() int // of the client
@@ -54,6 +55,7 @@ func onLAN(t *testing.T, c lanConfig, test func(l *lan)) {
 			gateways, addrs = gateways[1:], addrs[1:]
 		}
 		client := lanHost(t, wire, gateways, addrs...)
+		l.clientHost = client
 		l.sockets = func() int { return client.Stats().Sockets }
 		if len(c.client.Names.Servers) == 0 {
 			c.client.Names.Servers = []netip.AddrPort{firstServer}
