@@ -54,16 +54,20 @@ var dialRows = []row{
 			if r.nearAddr.Is6() {
 				family = "tcp6"
 			}
-			d := dialOptions{local: netip.AddrPortFrom(netip.IPv4Unspecified(), 0)}
-			for _, network := range []string{"tcp", family} {
-				c, err := r.near.dial(ctx, d, network, r.listener().Addr().String())
-				r.err("Dial from 0.0.0.0:0", err)
-				if err == nil {
-					c.Close()
+			for _, local := range []string{"0.0.0.0:0", "[::ffff:0.0.0.0]:0"} { // the second is net.IPv4zero
+				d := dialOptions{local: netip.MustParseAddrPort(local)}
+				for _, network := range []string{"tcp", family} {
+					c, err := r.near.dial(ctx, d, network, r.listener().Addr().String())
+					r.err("Dial from 0.0.0.0:0", err)
+					if err == nil {
+						c.Close()
+					}
 				}
 			}
 		},
 		want: `
+			Dial from 0.0.0.0:0: ok
+			Dial from 0.0.0.0:0: ok
 			Dial from 0.0.0.0:0: ok
 			Dial from 0.0.0.0:0: ok`,
 	},
