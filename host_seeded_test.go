@@ -3,6 +3,10 @@ package ringtail
 import (
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/ringtail-net/ringtail/hal/wrap"
+	"github.com/ringtail-net/ringtail/internal/contract/seeded"
 )
 
 // A peer can predict the ports and sequence numbers of a seeded host, so no host that may have real
@@ -26,5 +30,24 @@ func TestOnlyLoopbackInABubbleIsSeeded(t *testing.T) {
 				t.Errorf("%s: seeded in a bubble: %v, want %v", name, got, test.inBubble)
 			}
 		})
+	}
+}
+
+// The summary of a search names lost frames as a possible cause only if a host can lose any.
+func TestSearchLearnsWhichFaultsLoseFrames(t *testing.T) {
+	defer seeded.Search.Store(nil)
+	for spec, want := range map[string]bool{"drop=1%": true, "corrupt=1%": true, "rate=1mbit": true, "delay=1ms,dup=1%": false} {
+		got := !want
+		seeded.Search.Store(&seeded.Bubble{Faulty: func(_ time.Duration, _, losesFrames bool) { got = losesFrames }})
+		synctest.Test(t, func(t *testing.T) {
+			faults, err := wrap.ParseFaults(spec)
+			if err != nil {
+				t.Fatal(err)
+			}
+			new(Host).joinSearch(&Config{HAL: "loopback:x", Faults: spec, Seed: 1}, nil, faults)
+		})
+		if got != want {
+			t.Errorf("%s loses frames: %v, want %v", spec, got, want)
+		}
 	}
 }
