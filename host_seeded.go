@@ -51,18 +51,18 @@ func (h *Host) joinSearch(c *Config, dev hal.Device, faults wrap.Faults) {
 	hasOwnSeed := c.Seed != 0
 	if !hasOwnSeed {
 		name := c.Name
-		if !c.test.isSet() { // a test of package ringtailtest knows its hosts only by name
+		if !c.isOnTestNetwork() { // a test of package ringtailtest knows its hosts only by name
 			name = strings.TrimSpace(fmt.Sprintln(c.Name, c.HAL, c.Addrs))
 		}
 		search.Seeded(name, c.seedFor(dev))
 	}
-	linkDelay := 2 * c.test.link.Faults.Delay // the peer's frames take as long
-	linkLoses := c.test.losses != nil || c.test.link.Faults.Drop > 0
+	linkDelay := 2 * c.test.LinkDelay // the peer's frames take as long
+	linkLoses := c.test.LinkLoses
 	h.reportFaults = func(f wrap.Faults) {
 		loses := f.Drop > 0 || f.Corrupt > 0 || f.Rate > 0 // a rate has a queue, which may overflow
 		search.Faulty(roundTripDelay(f)+linkDelay, hasOwnSeed, loses || linkLoses)
 	}
-	if injectsFaults(c.Faults) || c.test.hasLink() {
+	if injectsFaults(c.Faults) || c.test.AddLink != nil {
 		h.reportFaults(faults)
 	}
 }

@@ -59,4 +59,11 @@ func ringtailtestRepeats(t *testing.T, run func(args ...string) string) {
 	if len(resultsIn(out)["TestNetworkComputes"]) != 1 || strings.Count(out, "PASS\n") != 2 || strings.Contains(out, "ringtailtest:") {
 		t.Errorf("want the same result three times, and no diagnosis:\n%s", out)
 	}
+
+	out = run("-test.run=NetworkDraws", "-sim.seed=random")
+	m := regexp.MustCompile(`(?s)(it draws \d+\n).*To repeat this run.*ringtail sim test .*(-sim\.seed=\d+)\n`).FindStringSubmatch(out)
+	if m == nil {
+		t.Fatalf("the command lacks the seed:\n%s", out)
+	}
+	wantPatterns(t, run("-test.run=NetworkDraws", m[2]), m[1])
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -166,4 +167,9 @@ func compute(d time.Duration) {
 	syscall.Gettimeofday(&start)
 	for now = start; now.Nano()-start.Nano() < int64(d); syscall.Gettimeofday(&now) {
 	}
+}
+
+// The failure depends on the seed of the runtime, and not on that of the link.
+func TestNetworkDraws(t *testing.T) {
+	ringtailtest.Link{}.Run(t, func(t *testing.T, _ *ringtailtest.Network) { t.Fatal("it draws", rand.Uint64()) })
 }
