@@ -27,6 +27,10 @@ func TestLinuxClients(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-o", binary, ".").CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
+	t.Run("killed", func(t *testing.T) {
+		t.Parallel()
+		testGuideFailsClosed(t, filepath.Dir(binary))
+	})
 	for _, flag := range []string{"--tcp=ringtail", "--tcp=gvisor", "--cores=2"} {
 		t.Run(flag, func(t *testing.T) {
 			t.Parallel()
@@ -56,14 +60,18 @@ func connect(lab *netlab.Lab, machine, servers *netlab.Namespace) {
 		ip route add default via fd00::1`)
 }
 
-func startProxy(t *testing.T, binary, flag string) (lab *netlab.Lab, machine, servers *netlab.Namespace, stop func() error) {
+func newLab(t *testing.T) (lab *netlab.Lab, machine, servers *netlab.Namespace) {
 	lab = netlab.New(t)
 	machine, servers = lab.Namespace("machine"), lab.Namespace("servers")
 	servers.Run("sh", "-ec", `
 		for a in 203.0.113.1 203.0.113.2 2001:db8::1 2001:db8::2; do ip address add $a dev lo; done`)
 	machine.Run("sh", "-ec", "echo 0 0 >/proc/sys/net/ipv4/ping_group_range")
 	connect(lab, machine, servers)
+	return lab, machine, servers
+}
 
+func startProxy(t *testing.T, binary, flag string) (lab *netlab.Lab, machine, servers *netlab.Namespace, stop func() error) {
+	lab, machine, servers = newLab(t)
 	proxy := machine.Command(binary, flag, "--hal", "tun:rt0?host=198.18.0.1/30&host=fd18::1/126", "--via", "eth0")
 	proxy.Cancel = sync.OnceValue(func() error { return proxy.Process.Signal(syscall.SIGTERM) }) // a second one kills
 	proxy.Stderr = t.Output()
@@ -168,9 +176,17 @@ func testNewWayOut(t *testing.T, lab *netlab.Lab, machine, servers *netlab.Names
 
 // testStop stops the proxy in the middle of a stream, whose ends must not take it for complete.
 func testStop(t *testing.T, machine, servers *netlab.Namespace, stop func() error) {
-	ln := socketIn(t, servers, func() (net.Listener, error) { return net.Listen("tcp", "203.0.113.1:80") })
-	client := socketIn(t, machine, func() (net.Conn, error) { return net.DialTimeout("tcp", ln.Addr().String(), testenv.Patience) })
-	server := socketIn(t, servers, ln.Accept)
+	client, server := openStream(t, machine, servers, "203.0.113.1")
+	check(t, stop())
+	expectEnd(t, client, syscall.ECONNRESET)
+	expectEnd(t, server, syscall.ECONNRESET)
+}
+
+// openStream returns both ends of a connection that has carried bytes in each direction.
+func openStream(t *testing.T, machine, servers *netlab.Namespace, host string) (client, server net.Conn) {
+	ln := socketIn(t, servers, func() (net.Listener, error) { return net.Listen("tcp", net.JoinHostPort(host, "0")) })
+	client = socketIn(t, machine, func() (net.Conn, error) { return net.DialTimeout("tcp", ln.Addr().String(), testenv.Patience) })
+	server = socketIn(t, servers, ln.Accept)
 	ends := []net.Conn{client, server}
 	for _, c := range ends {
 		c.SetDeadline(time.Now().Add(testenv.Patience))
@@ -181,11 +197,13 @@ func testStop(t *testing.T, machine, servers *netlab.Namespace, stop func() erro
 		_, err := io.ReadFull(c, make([]byte, len("a part")))
 		check(t, err)
 	}
-	check(t, stop())
-	for _, c := range ends {
-		if _, err := io.ReadAll(c); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("the stream of %v ends with the error %v", c.LocalAddr(), err)
-		}
+	return client, server
+}
+
+func expectEnd(t *testing.T, c net.Conn, want error) {
+	t.Helper()
+	if _, err := io.ReadAll(c); !errors.Is(err, want) {
+		t.Errorf("the stream of %v ends with the error %v, want %v", c.LocalAddr(), err, want)
 	}
 }
 
