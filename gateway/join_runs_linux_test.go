@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,6 +66,31 @@ func testRunsKeepDatagrams(t *testing.T) {
 	if len(sent) > 0 || longest != maxRun {
 		t.Errorf("%d datagrams are missing, and the longest run has %d", len(sent), longest)
 	}
+}
+
+// Linux's GRO may return more datagrams than fit into one batch of a host's socket.
+func TestLongRunReachesHostSocket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := open(t, ringtail.Config{}).Net()
+		from, to := must(n.ListenPacket("udp", "127.0.0.1:8")), must(n.ListenPacket("udp", "127.0.0.1:9"))
+		sent := run{size: 2, addr: netip.MustParseAddrPort("127.0.0.1:9")}
+		for i := range 2*(maxRun+10) + 1 {
+			sent.data = append(sent.data, byte(i))
+		}
+		source := packetSocket{read: func(f packetFunc) error { return f(sent) }}
+		var count, dropped atomic.Uint64
+		must(0, copyPackets(packetSocketOf(from), source, &count, &dropped, refuseNothing))
+		to.SetDeadline(time.Now().Add(time.Second))
+		b := make([]byte, 9)
+		for want := range slices.Chunk(sent.data, sent.size) {
+			if n, _, err := to.ReadFrom(b); !bytes.Equal(b[:n], want) {
+				t.Fatalf("read %v, %v; want %v", b[:n], err, want)
+			}
+		}
+		if _, _, err := to.ReadFrom(b); err == nil || int(count.Load()) != len(sent.data) {
+			t.Errorf("%d of %d bytes are counted, and a further read returns %v", count.Load(), len(sent.data), err)
+		}
+	})
 }
 
 func TestRunsOnTheMachinesSockets(t *testing.T) {

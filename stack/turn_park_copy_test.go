@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -186,4 +187,29 @@ func TestConcurrentCopiesShareTheBytes(t *testing.T) {
 			t.Error("the readers have lost or repeated bytes")
 		}
 	})
+}
+
+// On a polled device, the turn forwards the bytes of io.Copy, and its goroutine stays parked.
+func TestCopyForwardsWithinTheTurn(t *testing.T) {
+	p := newPolledPair(t)
+	p.allowLeaders()
+	copied := make(chan int64)
+	go func() {
+		n, _ := io.Copy(p.serverConn, p.serverConn)
+		copied <- n
+	}()
+	byGoroutine := private[atomic.Int64](p.serverConn, "bytesRead") // grows when that wakes, before it writes
+	var sent int64
+	testenv.WaitUntil(t, "an echo bypasses the goroutine", func() bool {
+		before, echo := byGoroutine.Load(), make([]byte, 4)
+		sent += int64(must(io.WriteString(p.clientConn, "ping")))
+		if _, err := io.ReadFull(p.clientConn, echo); string(echo) != "ping" {
+			t.Fatalf("the echo is %q, %v", echo, err)
+		}
+		return byGoroutine.Load() == before
+	})
+	p.clientConn.Close()
+	if n := <-copied; n != sent {
+		t.Errorf("io.Copy has counted %d of %d bytes", n, sent)
+	}
 }

@@ -73,6 +73,43 @@ func TestResetInTheHandshakeEndsTheRequest(t *testing.T) {
 	}
 }
 
+// A peer resets the handshake and dials again from the same port, before the table has noticed.
+func TestNewSYNReplacesFailedHandshake(t *testing.T) {
+	r := newRig(t, 1, 1)
+	l := r.listen(api.TCP4, api.InterceptConfig{})
+	first := r.dial(api.TCP4)
+	from, _ := first.GetLocalAddress()
+	first.Close()
+	failed := r.take(l)
+	failed.Accept()
+	r.run()
+	second := r.endpoint(r.peer, api.TCP4)
+	must(t, gv.Errno(second.Bind(from)))
+	second.Connect(farAway)
+	r.run()
+	l.Collect()
+	o := r.take(l)
+	o.Accept()
+	r.run()
+	if l.Collect(); failed.err != syscall.ECONNRESET || o.ep == nil {
+		t.Errorf("the first request has %v, and the second the endpoint %v and %v", failed.err, o.ep, o.err)
+	}
+}
+
+// Otherwise each dropped packet would use up some of its peer's limit for good.
+func TestRequestBeyondBacklogDoesNotCount(t *testing.T) {
+	r := newRig(t, 9, 2)
+	r.listen(api.TCP4, api.InterceptConfig{Backlog: 1})
+	r.listen(api.UDP4, api.InterceptConfig{Backlog: 1})
+	for range 4 {
+		r.dial(api.TCP4)
+		r.dial(api.UDP4, "a")
+	}
+	if r.counted() != 1 || r.drops[DropFull] != 6 || r.drops[DropConnections] != 0 {
+		t.Errorf("%d requests count as connections, with the drops %v; want 1, and 6 at the backlog", r.counted(), r.drops)
+	}
+}
+
 func TestBacklogIsSharedBetweenCores(t *testing.T) {
 	first, second, cfg := newRig(t, 1, 1), newRig(t, 1, 1), api.InterceptConfig{Backlog: 1}
 	a, b := first.listen(api.TCP4, cfg), second.listen(api.TCP4, cfg)
