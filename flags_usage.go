@@ -1,0 +1,59 @@
+package ringtail
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+)
+
+// Usage returns a function that prints a short help for fs:
+//
+//	flag.Usage = ringtail.Usage(flag.CommandLine)
+//
+// The help explains the program's own flags, --hal, --addr and --gateway, and only names the other
+// flags of [Config.RegisterAllFlags]. Package flag also prints the help after a bad value, whose
+// message the full list would scroll away. Flags may be defined before or after the call of Usage.
+func Usage(fs *flag.FlagSet) func() {
+	return func() {
+		var rare []string
+		fs.VisitAll(func(f *flag.Flag) {
+			if addr, ok := f.Value.(*addrFlag); ok {
+				rare = append(rare, addr.rareFlags...)
+			}
+		})
+		var explained flag.FlagSet
+		explained.SetOutput(fs.Output())
+		fs.VisitAll(func(f *flag.Flag) {
+			if !slices.Contains(rare, f.Name) {
+				explained.Var(f.Value, f.Name, f.Usage)
+				explained.Lookup(f.Name).DefValue = f.DefValue // f.Value may have been set since
+			}
+		})
+		if fs.Name() == "" {
+			fmt.Fprintln(fs.Output(), "Usage:")
+		} else {
+			fmt.Fprintf(fs.Output(), "Usage of %s:\n", fs.Name())
+		}
+		explained.PrintDefaults()
+		printRareFlags(fs.Output(), rare)
+	}
+}
+
+// printRareFlags prints the names of flags, in lines that fit a terminal.
+func printRareFlags(w io.Writer, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	const width = 80
+	fmt.Fprintln(w, `More flags, which "ringtail help settings" explains:`)
+	line := " "
+	for _, name := range names {
+		if len(line)+len(" -")+len(name) > width {
+			fmt.Fprintln(w, line)
+			line = " "
+		}
+		line += " -" + name
+	}
+	fmt.Fprintln(w, line)
+}
