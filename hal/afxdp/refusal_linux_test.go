@@ -143,7 +143,7 @@ func TestAnotherProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = c.tryOpen("")
-	if err == nil || !strings.Contains(err.Error(), "use packet:veth0") {
+	if err == nil || !strings.Contains(err.Error(), "use packet:veth0") || !strings.Contains(err.Error(), "different address") {
 		t.Errorf("%v, want the driver that needs no XDP", err)
 	}
 	if !c.hasProgram(t) {
