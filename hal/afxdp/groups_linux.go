@@ -71,10 +71,8 @@ func (p *program) readOthers(l hal.Local, maxAge time.Duration) (changed bool) {
 	return was.all != m.others.all || !maps.Equal(was.groups, m.others.groups) || !maps.Equal(was.macs, m.others.macs)
 }
 
-// groupWarning returns the warning about a group that takes the slow path, or "".
+// groupWarning returns the warning about a group that takes the slow path, or "". The caller holds p.mu.
 func (p *program) groupWarning() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	group := p.current.slowGroup
 	if !group.IsValid() {
 		return ""

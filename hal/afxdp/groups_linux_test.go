@@ -133,7 +133,7 @@ func TestGroupsWithoutProc(t *testing.T) {
 	if got := p.current.classify(datagram); got != forBoth {
 		t.Errorf("verdict %d, want %d", got, forBoth)
 	}
-	if warning := p.groupWarning(); !strings.Contains(warning, "239.1.2.3") || !strings.Contains(warning, "mount /proc") {
+	if warning := p.warning(); !strings.Contains(warning, "239.1.2.3") || !strings.Contains(warning, "mount /proc") {
 		t.Errorf("the warning is %q, want the first group and the remedy", warning)
 	}
 }

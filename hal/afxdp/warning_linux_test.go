@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/internal/netiftest"
 )
 
@@ -16,6 +17,14 @@ func TestWarnsOfCopyMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	netiftest.CheckWarning(t, c.open(t, "?copy=zero"), facts, "uses copy mode")
+}
+
+func TestWarnsOfOtherSubnet(t *testing.T) {
+	dev := sharedCable(t, "10.0.0.1/24").open(t, "?frames=256")
+	err := hal.SetLocal(dev, hal.Local{Addrs: addrs("10.9.0.2")})
+	if got := dev.Info().Warning; err != nil || !strings.Contains(got, "10.0.0.0/24") {
+		t.Errorf("the warning is %q, %v", got, err)
+	}
 }
 
 // A driver that refuses the doorbell of a zero-copy socket sends nothing. A socket that is not bound

@@ -61,6 +61,32 @@ func TestWarnsWhenKernelTakesAddress(t *testing.T) {
 	}
 }
 
+func TestWarnsOfOtherSubnet(t *testing.T) {
+	ours, _ := cable(t)
+	const onlyHostAddr = "ip address flush dev veth0 scope global; ip address add 10.78.0.1/32 dev veth0"
+	for _, c := range []struct{ command, addrs, want string }{
+		{"true", "10.78.0.2", ""},
+		{"true", "10.9.0.2 fd78::2", ""},
+		{"true", "10.9.0.2 fe80::2", "10.9.0.2 is outside the subnet of veth0"},
+		{"true", "fd09::2", "pick a free address in fd78::/64"},
+		{"ip address add 10.9.0.1/24 dev veth0", "10.9.0.2", ""},
+		{"ip address del fd78::1/64 dev veth0", "fd09::2", ""},
+		{onlyHostAddr, "10.9.0.2", ""},
+	} {
+		netiftest.Shell(ours, c.command)
+		dev := netiftest.Open(t, ours, "packet:veth0")
+		var local hal.Local
+		for addr := range strings.FieldsSeq(c.addrs) {
+			local.Addrs = append(local.Addrs, netip.MustParseAddr(addr))
+		}
+		err := hal.SetLocal(dev, local)
+		if got := dev.Info().Warning; err != nil || !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s, after %s: the warning is %q (%v), want %q", c.addrs, c.command, got, err, c.want)
+		}
+		dev.Close()
+	}
+}
+
 func TestWarnsOfForwarding(t *testing.T) {
 	ours, _ := cable(t)
 	ours.Run("sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv4.conf.veth0.proxy_arp=1")

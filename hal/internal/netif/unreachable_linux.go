@@ -1,6 +1,7 @@
 package netif
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -10,23 +11,59 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A ReachCheck checks once whether the kernel routes the packets for a host into the host's TAP or
-// TUN. It is not safe for concurrent use.
+// A ReachCheck checks once whether clients can reach the addresses of a host. It does nothing until
+// the host has an address that is not link-local. It is not safe for concurrent use.
 type ReachCheck struct {
 	Done    bool
 	Warning string // with the remedy; empty unless all addresses of the host are unreachable
 }
 
-// Run checks the interface with the given index. It does nothing until the host has an address that
-// is not link-local.
+// Run checks that the kernel routes the host's packets into the TAP or TUN with the given index.
 func (c *ReachCheck) Run(nl *netlink.Handle, index int, addrs []netip.Addr) {
+	if addrs = c.due(addrs); len(addrs) > 0 {
+		c.Warning = unreachableWarning(nl, index, addrs)
+	}
+}
+
+// RunBesideKernel checks that a host is in a subnet of the interface that it shares with the kernel.
+func (c *ReachCheck) RunBesideKernel(nl *netlink.Handle, index int, addrs []netip.Addr) {
+	if addrs = c.due(addrs); len(addrs) > 0 {
+		c.Warning = otherSubnetWarning(nl, index, addrs)
+	}
+}
+
+// due returns the addresses to check now, if any.
+func (c *ReachCheck) due(addrs []netip.Addr) []netip.Addr {
 	if c.Done {
-		return
+		return nil
 	}
 	addrs = slices.DeleteFunc(slices.Clone(addrs), netip.Addr.IsLinkLocalUnicast)
-	if len(addrs) > 0 {
-		c.Done, c.Warning = true, unreachableWarning(nl, index, addrs)
+	c.Done = len(addrs) > 0
+	return addrs
+}
+
+// otherSubnetWarning returns a warning if the kernel's addresses show the subnets of the link, and
+// none of addrs is in one. A dedicated NIC has no addresses, and a cloud's /32 shows no subnet.
+func otherSubnetWarning(nl *netlink.Handle, index int, addrs []netip.Addr) (warning string) {
+	link, err := nl.LinkByIndex(index)
+	if err != nil {
+		return ""
 	}
+	kernels, _ := AddrList(nl, link)
+	for _, addr := range addrs {
+		for _, k := range kernels {
+			subnet, err := netip.ParsePrefix(k.IPNet.String())
+			if err != nil || subnet.IsSingleIP() || subnet.Addr().IsLinkLocalUnicast() || subnet.Addr().Is4() != addr.Is4() {
+				continue
+			}
+			if subnet.Contains(addr) {
+				return ""
+			}
+			warning = cmp.Or(warning, fmt.Sprintf("%v is outside the subnet of %s, so clients may have no route to it: "+
+				"pick a free address in %v", addr, link.Attrs().Name, subnet.Masked()))
+		}
+	}
+	return warning
 }
 
 // unreachableWarning returns a warning if the kernel reaches none of addrs through the interface,
