@@ -54,7 +54,7 @@ func (w warnings) Handle(_ context.Context, r slog.Record) error {
 	}
 	text := r.Message
 	r.Attrs(func(a slog.Attr) bool {
-		if a.Value.String() != "" {
+		if a.Value.String() != "" && a.String() != "host=host" { // the default name tells nothing
 			text += "; " + a.String()
 		}
 		return true
