@@ -2,32 +2,12 @@ package ringtail
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/ringtail-net/ringtail/hal"
-	"github.com/ringtail-net/ringtail/internal/base/typo"
 	"github.com/ringtail-net/ringtail/internal/contract/transports"
 )
 
 // This file checks a Config whose HAL is kernel: or rdma:.
-
-// meantTransport returns the name of the transport of which HAL is probably a mistyped spec, or "".
-func (c *Config) meantTransport() string {
-	var names []string
-	for _, t := range transports.All() {
-		names = append(names, t.Name)
-	}
-	n := len(names)
-	for _, d := range hal.Drivers() {
-		names = append(names, d.Name)
-	}
-	name, _, _ := strings.Cut(c.HAL, ":")
-	if name = typo.Nearest(name, names); slices.Contains(names[:n], name) {
-		return name
-	}
-	return ""
-}
 
 // transport returns the transport that HAL names, or nil. validateSpec reports a bad spec.
 func (c *Config) transport() *transports.Transport {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -58,6 +59,28 @@ func TestOpenRefuses(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 		})
+	}
+}
+
+func TestBadSpecSuggestsInterface(t *testing.T) {
+	for spec, want := range map[string]bool{"e0": runtime.GOOS == "linux", "tpa": false, "kernl": false, "nope:e0": false} {
+		if _, err := ringtail.Open(ringtail.Config{HAL: spec}); !errors.Is(err, hal.ErrSpec) || strings.Contains(err.Error(), "write packet:"+spec) != want {
+			t.Errorf("%s: %v", spec, err)
+		}
+	}
+}
+
+// refusing is a device that accepts no address.
+type refusing struct{ hal.Device }
+
+const refusal = "packet: interface e0: the address is taken"
+
+func (refusing) SetLocal(hal.Local) error { return errors.New(refusal) }
+
+func TestRefusalNamesInterfaceOnce(t *testing.T) {
+	dev := refusing{orPanic(hal.Open("loopback:"))}
+	if _, err := ringtail.Open(ringtail.Config{Device: dev, Addrs: prefixes("10.0.0.1/24")}); err == nil || err.Error() != refusal {
+		t.Errorf("got %v", err)
 	}
 }
 
