@@ -29,6 +29,12 @@ const (
 
 	// ruleOutFaults replaces the guess that a particular loss is the cause, if every seed fails.
 	ruleOutFaults = "every seed fails, so first try the test on a link without faults"
+
+	// setSeeds precedes the seeds of the hosts. It promises no more, because go test doesn't seed the runtime.
+	setSeeds = "to try the same faults under go test, where the run may differ, set Config.Seed of the hosts, in the order of Open:"
+
+	// seeTheLog follows a cause in the summary, if package ringtailtest has described the failed run.
+	seeTheLog = "the test's log shows what happened on the network, such as partitions and the last messages"
 )
 
 // bubbleHosts is what a child has reported about the hosts of a bubble.
@@ -38,6 +44,18 @@ type bubbleHosts struct {
 	needsSeeds  bool        // the search has chosen the seed of a host with faults
 	losesFrames bool        // see NoteHostLosses
 	link        seeded.Link // zero without package ringtailtest
+	isLossless  bool        // the link loses nothing by itself, so any loss is the test's own doing, such as a partition
+	hasStory    bool        // package ringtailtest has logged its report
+}
+
+// noteLink adds what package ringtailtest has reported: first what its link can do, and after a
+// failure what the network has done.
+func (h *bubbleHosts) noteLink(link seeded.Link) {
+	h.hasStory = link.Test != "" && link.Test == h.link.Test
+	if !h.hasStory {
+		h.isLossless = link.Test != "" && link.Lost == ""
+	}
+	h.link = link
 }
 
 // losses returns what is known about lost frames, or "" if there can have been none.
@@ -72,13 +90,13 @@ func (h bubbleHosts) cause(ds []decision.Decision, inEverySeed bool) (lines []st
 	switch losses := h.losses(); {
 	case losses == "" && h.link.Test == "":
 		add(unlistedDelays)
-	case losses != "" && inEverySeed:
+	case losses != "" && inEverySeed && !h.isLossless:
 		add(ruleOutFaults)
 	default:
 		add(losses)
 	}
 	if h.needsSeeds {
-		add("to repeat this run under go test, set Config.Seed of the hosts, in the order of Open:")
+		add(setSeeds)
 		lines = append(lines, h.seeds...)
 	}
 	return lines

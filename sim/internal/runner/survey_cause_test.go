@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/contract/seeded"
 	"github.com/ringtail-net/ringtail/sim/internal/decision"
 )
 
@@ -96,6 +98,39 @@ func TestCauseWithoutDecisionsNamesOwnFaults(t *testing.T) {
 		got := bubbleHosts{hasFaults: true, losesFrames: losesFrames}.cause(nil, false)
 		if !slices.Equal(got, []string{noPreemption, want}) {
 			t.Errorf("the cause is %q", got)
+		}
+	}
+}
+
+// Package ringtailtest knows what its network has lost, so the cause needs no guess about Config.Faults.
+func TestCauseTrustsTheReportOfALink(t *testing.T) {
+	const canLose, hasLost = "the link can lose packets", "it has lost three"
+	link := func(test, lost string) seeded.Link { return seeded.Link{Test: test, Lost: lost} }
+	for name, c := range map[string]struct {
+		before, after seeded.Link // the failure
+		inEverySeed   bool
+		want          string
+		hasStory      bool
+	}{
+		"nothing was lost":             {link("T", canLose), link("T", ""), false, "", true},
+		"losses":                       {link("T", canLose), link("T", hasLost), false, hasLost, true},
+		"losses in every seed":         {link("T", canLose), link("T", hasLost), true, ruleOutFaults, true},
+		"a partition in every seed":    {link("T", ""), link("T", hasLost), true, hasLost, true},
+		"the report of a later run":    {link("T", canLose), link("U", hasLost), false, canLose, false},
+		"a later run that has passed":  {link("T", canLose), seeded.Link{}, false, canLose, false},
+		"hosts that the test has made": {seeded.Link{}, seeded.Link{}, false, unlistedLosses, false},
+	} {
+		var child childResult
+		child.add(faultsMessage, "true")
+		child.add(lossesMessage, "")
+		before, _ := json.Marshal(c.before)
+		after, _ := json.Marshal(c.after)
+		child.add(linkMessage, string(before))
+		child.add(failureMessage, "wrong")
+		child.add(linkMessage, string(after))
+		hosts := child.last.hosts
+		if got := strings.Join(hosts.cause(nil, c.inEverySeed)[1:], "\n"); got != c.want || hosts.hasStory != c.hasStory {
+			t.Errorf("%s: the cause is %q, and hasStory is %t", name, got, hosts.hasStory)
 		}
 	}
 }
