@@ -45,6 +45,7 @@ const (
 	Incomplete       Outcome = "incomplete"
 	Failed           Outcome = "failed" // with the only seed
 	AlwaysFails      Outcome = "always fail"
+	Hidden           Outcome = "fail without pauses" // and pass with some or all of the seeds, which have pauses
 	Flaky            Outcome = "flaky"
 	Replayed         Outcome = "replayed"
 	Stale            Outcome = "stale" // the replayed decisions no longer match

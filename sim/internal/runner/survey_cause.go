@@ -34,7 +34,7 @@ const (
 	setSeeds = "to try the same faults under go test, where the run may differ, set Config.Seed of the hosts, in the order of Open:"
 
 	// seeTheLog follows a cause in the summary, if package ringtailtest has described the failed run.
-	seeTheLog = "the test's log shows what happened on the network, such as partitions and the last messages"
+	seeTheLog = "the test's log tells what happened on the network"
 )
 
 // bubbleHosts is what a child has reported about the hosts of a bubble.
