@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"go/ast"
 	"go/importer"
@@ -101,6 +102,17 @@ func readImportConfig(name string) (importer.Lookup, error) {
 	}
 	return func(path string) (io.ReadCloser, error) {
 		path = cmp.Or(values["importmap "+path], path)
-		return os.Open(values["packagefile "+path])
+		return openArchive(values["packagefile "+path])
 	}, nil
+}
+
+// openArchive opens a compiled package for package importer. Go 1.28 marks the types in it as the compiler's private
+// format ('p'), which importer refuses, but still writes the unified format ('u'). The public way, go list -export,
+// would check the types of every dependency a second time.
+func openArchive(name string) (io.ReadCloser, error) {
+	data, err := os.ReadFile(name)
+	if _, exported, ok := bytes.Cut(data, []byte("\n$$B\n")); ok && bytes.HasPrefix(exported, []byte("p")) {
+		exported[0] = 'u'
+	}
+	return io.NopCloser(bytes.NewReader(data)), err
 }

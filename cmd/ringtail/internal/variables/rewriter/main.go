@@ -107,10 +107,11 @@ func (c compilation) try(files []source) error {
 			args[i] = "-lang=go1.21"
 		}
 	}
+	dir := filepath.Dir(c.value("-importcfg")) // since Go 1.28, all packages share the directory of -o
 	for i, f := range files {
 		if f.text != "" {
 			// The compiler allows the directives of cgo only in files whose names begin with _cgo_.
-			f.path = filepath.Join(filepath.Dir(c.value("-o")), fmt.Sprintf("%s.ringtail%d.go", filepath.Base(f.path), i))
+			f.path = filepath.Join(dir, fmt.Sprintf("%s.ringtail%d.go", filepath.Base(f.path), i))
 			if err := os.WriteFile(f.path, []byte(f.text), 0o666); err != nil {
 				return err
 			}
