@@ -30,7 +30,7 @@ var kernelUses = map[string]string{
 
 	// These sockets belong to the kernel.
 	"unixSocket": "socket",
-	"newFileFD":  "newFD",
+	"newFileFD":  "newFD pfd.Unbound",
 
 	// Only Unix and IP sockets use these.
 	"netFD.readFrom": "pfd.ReadFrom",
@@ -43,6 +43,9 @@ var kernelUses = map[string]string{
 	"spliceFrom":     "pfd",
 	"spliceTo":       "pfd",
 	"sendFile":       "pfd",
+
+	// This netlink socket reads the machine's addresses, if interfaceAddrTable leaves that to the kernel.
+	"netlinkAddrMessages": "Socket",
 
 	// Probes of the kernel's features, which send nothing.
 	"ipStackCapabilities.probe": "sysSocket",
@@ -71,6 +74,9 @@ func (s *source) audit() error {
 		f, err := s.read(filepath.Join(dir, name))
 		if err != nil {
 			return err
+		}
+		if f.unparsed != nil {
+			return f.unparsed
 		}
 		for _, d := range f.declarations() {
 			listed := strings.Fields(kernelUses[d.name])

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"go/ast"
-	"go/parser"
 	"go/token"
+	"go/version"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -98,6 +98,16 @@ func ifMethod(c change) change {
 	return func(f *file, d declaration) []edit {
 		if len(d.parameters) == 0 || d.parameters[0] == "" {
 			return nil
+		}
+		return c(f, d)
+	}
+}
+
+// since applies a change only to this release of Go and later ones, and to a Go of unknown release.
+func since(release string, c change) change {
+	return func(f *file, d declaration) []edit {
+		if f.release != "" && version.Compare(f.release, release) < 0 {
+			return []edit{{d.begin, d.begin, ""}} // the place counts as found
 		}
 		return c(f, d)
 	}
@@ -201,8 +211,10 @@ func functionName(fn *ast.FuncDecl) string {
 // A file is a parsed file of Go's source.
 type file struct {
 	*ast.File
-	text  []byte
-	edits []edit
+	text     []byte
+	release  string // of Go, such as "go1.26"; empty if unknown
+	unparsed error  // why the tree lacks a declaration, or nil
+	edits    []edit
 }
 
 func (f *file) offset(p token.Pos) int { return int(p - f.FileStart) }
@@ -252,8 +264,15 @@ func (f *file) edited() []byte {
 
 // A source is the directory GOROOT/src.
 type source struct {
-	dir   string
-	files map[string]*file // those that were read, by their paths
+	dir     string
+	release string           // as in a file
+	files   map[string]*file // those that were read, by their paths
+}
+
+func newSource(goroot string) *source {
+	text, _ := os.ReadFile(filepath.Join(goroot, "VERSION")) // a Go that was built from git has none
+	line, _, _ := strings.Cut(string(text), "\n")
+	return &source{filepath.Join(goroot, "src"), version.Lang(line), map[string]*file{}}
 }
 
 // apply records the edits of all places in their files. If one is not found, it records none.
@@ -276,6 +295,9 @@ func (s *source) apply(places []place) error {
 					edits[f], found = append(edits[f], more...), found || len(more) > 0
 				}
 			}
+			if f.unparsed != nil && (p.name == "" || !found) {
+				return f.unparsed
+			}
 		}
 		if !found {
 			return fmt.Errorf("%s has changed", strings.TrimSpace(p.files+" "+p.name))
@@ -295,8 +317,8 @@ func (s *source) read(path string) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A newer Go has syntax that this parser reports, such as generic methods. The tree is still of use.
-	tree, _ := parser.ParseFile(token.NewFileSet(), path, text, parser.SkipObjectResolution|parser.AllErrors)
-	s.files[path] = &file{File: tree, text: text}
-	return s.files[path], nil
+	f := &file{text: text, release: s.release}
+	f.File, f.unparsed = parse(path, text)
+	s.files[path] = f
+	return f, nil
 }

@@ -37,10 +37,14 @@ func TestInstalledGoHasAllPlaces(t *testing.T) {
 		t.Error(warning)
 	}
 	for path, text := range o.files {
+		old, _ := os.ReadFile(path) // an added file has no original
 		if _, err := parser.ParseFile(token.NewFileSet(), path, text, 0); err != nil {
-			t.Error(err)
+			// The installed Go may be newer than this parser.
+			if _, oldErr := parser.ParseFile(token.NewFileSet(), path, old, 0); old == nil || oldErr == nil {
+				t.Error(err)
+			}
 		}
-		if old, err := os.ReadFile(path); err == nil && bytes.Count(old, []byte("\n")) != bytes.Count(text, []byte("\n")) {
+		if old != nil && bytes.Count(old, []byte("\n")) != bytes.Count(text, []byte("\n")) {
 			t.Errorf("%s has other line numbers", path)
 		}
 	}
@@ -119,6 +123,7 @@ func TestBuildFailsForAnUnknownUseOfTheKernel(t *testing.T) {
 		{"net/udpsock_posix.go", "internetSocket(", "syscall.Socket(", "unknown use of Socket"},
 		{"net/sockopt_posix.go", "fd.pfd.SetsockoptInt(", "syscall.SetsockoptInt(fd.pfd.Sysfd, ", "unknown use of pfd.Sysfd"},
 		{"net/writev_unix.go", "fd.pfd.Writev(", "poll.Writev(&fd.pfd, ", "unknown use of pfd"},
+		{"net/mac.go", "func ParseMAC(", "func f() { g(new syntax) }\nfunc ParseMAC(", "has syntax that"},
 		{"net/fd_unix.go", ") accept(", ") acceptOne(", "netFD.acceptOne"},
 	} {
 		path := filepath.Join(root, "src", test.file)
@@ -160,7 +165,7 @@ func TestChanges(t *testing.T) {
 		{[]place{{"p/p.go", "g", first("$1")}}, ""},
 		{[]place{{"p/p.go", "g", first("x")}, {"p/p.go", "g", calls("h", "0")}}, ""},
 	} {
-		s := source{filepath.Join(goroot(t, map[string]string{"p/p.go": before}), "src"), map[string]*file{}}
+		s := newSource(goroot(t, map[string]string{"p/p.go": before}))
 		err := s.apply(test.places)
 		f, _ := s.read(filepath.Join(s.dir, "p/p.go"))
 		got := string(f.edited())
@@ -170,8 +175,39 @@ func TestChanges(t *testing.T) {
 	}
 }
 
+func TestUnknownSyntaxHidesOnlyItsDeclaration(t *testing.T) {
+	// The literal is as in Go 1.28, and no release knows its ??.
+	const before = "package p\nfunc a() { h() }\nfunc b() {\n\tf(x, {\n\t\ty: ?? func() {\n\t\t\th()\n\t\t}})\n}\nfunc c() { h() }\n"
+	for name, works := range map[string]bool{"a": true, "c": true, "b": false, "": false} {
+		s := newSource(goroot(t, map[string]string{"p/p.go": before}))
+		err := s.apply([]place{{"p/p.go", name, calls("h", "i()")}})
+		if !works {
+			if err == nil || !strings.Contains(err.Error(), "install ringtail again") {
+				t.Errorf("%q: got %v, want the advice", name, err)
+			}
+			continue
+		}
+		f, _ := s.read(filepath.Join(s.dir, "p/p.go"))
+		if got := string(f.edited()); err != nil || got != strings.Replace(before, name+"() { h", name+"() { i", 1) {
+			t.Errorf("%q: %v\n%s", name, err, got)
+		}
+	}
+}
+
+func TestSince(t *testing.T) {
+	for release, changes := range map[string]bool{"go1.27.4": false, "go1.28rc1": true, "go1.29.0": true, "devel": true} {
+		root := goroot(t, map[string]string{"p/p.go": "package p\nfunc f() {}", "../VERSION": release + "\ntime 2026"})
+		s := newSource(root)
+		err := s.apply([]place{{"p/p.go", "f", since("go1.28", first("g()"))}})
+		f, _ := s.read(filepath.Join(s.dir, "p/p.go"))
+		if err != nil || bytes.Contains(f.edited(), []byte("g()")) != changes {
+			t.Errorf("%s: %v\n%s", release, err, f.edited())
+		}
+	}
+}
+
 func TestUnknownGoIsNamed(t *testing.T) {
-	o := ForSim(goroot(t, map[string]string{"runtime/select.go": "package runtime\nfunc selectgo() { cheaprandn(2) }", "runtime/time.go": ""}), "linux", "amd64")
+	o := ForSim(goroot(t, map[string]string{"runtime/select.go": "package runtime\nfunc selectgo() { cheaprandn(2) }", "runtime/time.go": "package runtime"}), "linux", "amd64")
 	warning := o.Warning("go1.99.1 X:new")
 	for _, want := range []string{"this is go1.99.1", "It still covers: select.\n", "does not cover: timers (runtime/time.go timer.maybeAdd has changed), maps", "GOTOOLCHAIN"} {
 		if !strings.Contains(warning, want) {
