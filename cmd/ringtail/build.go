@@ -62,7 +62,9 @@ func buildCommand(con console, c *cobra.Command) *cobra.Command {
 			return usageError("%w; see ringtail %s --help", err, c.Name())
 		}
 		notice := time.AfterFunc(slowBuild, func() {
-			fmt.Fprintln(con.err, "ringtail: still building; a first build compiles most packages again, which can take minutes")
+			if !con.terminal { // a terminal shows the progress
+				fmt.Fprintln(con.err, "ringtail: still building; a first build compiles most packages again, which can take minutes")
+			}
 		})
 		defer notice.Stop()
 		b, err := newBuilder(c.Context(), con, args)

@@ -158,6 +158,9 @@ func (b *builder) compile() error {
 		return err
 	}
 	c := b.goCommand(slices.Concat([]string{"build"}, flags, b.args.flags, b.args.packagesWith(importFile))...)
+	if err := compileAhead(b.ctx, b.con, c); err != nil {
+		return err
+	}
 	c.Stdout = b.con.out
 	return goFailure(c.Run())
 }
