@@ -77,3 +77,34 @@ func TestLeaderLeavesTheRoleToTheGoroutineItHasWoken(t *testing.T) {
 		})
 	}
 }
+
+// steppedDown returns a waiter whose last turn has woken a parked goroutine.
+func steppedDown(g *Group, d *device) (idle *Waiter, done chan error) {
+	idle, done = wait(g)
+	park(g)()
+	d.Wake()
+	synctest.Wait()
+	return idle, done
+}
+
+// An event loop without clients would otherwise keep the poller from running rounds for the net API.
+func TestIdleLeaderStepsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, d := newPolledGroup(t, true)
+		idle, done := steppedDown(g, d)
+		if !leads(g, &g.poller) {
+			t.Error("the poller does not lead")
+		}
+		g.TakeWoken()
+		g.Signal(idle)
+		if <-done; !g.TakeWoken() {
+			t.Error("the poller would not yield to the waiter")
+		}
+		busy, done := wait(g)
+		if d.Wake(); !leads(g, busy) {
+			t.Error("a waiter steps down although its turn has woken no parked goroutine")
+		}
+		g.Signal(busy)
+		<-done
+	})
+}

@@ -194,6 +194,31 @@ func TestPollerLeadsAtOnceForParkedGoroutines(t *testing.T) {
 	}
 }
 
+// While a waiter leads, a summoned poller would only split the packets that the waiter gathers.
+func TestParkingLeavesThePollerAloneWhileAWaiterLeads(t *testing.T) {
+	g := New(Config{})
+	g.setLeader(new(Waiter))
+	if g.beginPark(); g.summoned.Load() {
+		t.Error("the poller is summoned beside a leader")
+	}
+	if g.promote(); !g.summoned.Load() {
+		t.Error("the poller is not summoned when that leader leaves")
+	}
+}
+
+// Only a leader learns that the Turner is closed, so a waiter that stayed parked would never return.
+func TestWaiterThatSteppedDownLeadsAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, d := newPolledGroup(t, true)
+		idle, done := steppedDown(g, d)
+		if g.Close(); !leads(g, idle) {
+			t.Error("the waiter does not lead")
+		}
+		g.Signal(idle)
+		<-done
+	})
+}
+
 func TestWaiterThatParksLeavesThePollerLeading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := newPolledGroup(t, true)
