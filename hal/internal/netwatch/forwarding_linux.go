@@ -75,15 +75,24 @@ func (f *Forwarding) exit(in int, from, to netip.Addr) int {
 
 // neighbors returns the addresses next to the kernel's IPv4 addresses on an interface.
 func (f *Forwarding) neighbors(index int) (list []netip.Addr) {
-	addrs, _ := dump(f.conn, unix.RTM_GETADDR, make([]byte, unix.SizeofIfAddrmsg), parseAddr)
 	subnets := map[netip.Prefix]bool{}
-	for _, a := range addrs {
-		if own := a.prefix.Addr(); a.index == index && own.Is4() && !subnets[a.prefix.Masked()] {
+	for _, a := range f.addrs4(index) {
+		if own := a.prefix.Addr(); a.index == index && !subnets[a.prefix.Masked()] {
 			subnets[a.prefix.Masked()] = true
 			list = append(list, own.Prev(), own.Next())
 		}
 	}
 	return list
+}
+
+// addrs4 returns the IPv4 addresses of an interface, or before Linux 4.20 those of all. The kernel
+// has to filter them, because each change of a link causes a check, and a node of Kubernetes may have
+// an address for each of thousands of services.
+func (f *Forwarding) addrs4(index int) []kernelAddr {
+	header := [unix.SizeofIfAddrmsg]byte{unix.AF_INET}
+	native.PutUint32(header[4:], uint32(index))
+	addrs, _ := dump(f.conn, unix.RTM_GETADDR, header[:], parseAddr)
+	return addrs
 }
 
 // settings returns the file that makes an interface forward, or "", for each IP version. It asks
