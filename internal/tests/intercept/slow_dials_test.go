@@ -190,6 +190,32 @@ func TestSparedRequestsStayFair(t *testing.T) {
 	})
 }
 
+// Only dials are spared. A client that never completes its handshake gives way, even if its request
+// was spared before.
+func TestVanishedClientsAreNotSpared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, f := newWire(t), families[0]
+		in := must(w.proxy.Intercept("tcp", api.InterceptConfig{Backlog: 2}))
+		sendSYNs := func(ports ...uint16) {
+			for _, port := range ports {
+				w.send(ipPacket(f.client, f.remote, protoTCP, 0, syn(netip.AddrPortFrom(f.client, port), f.far(0))))
+			}
+		}
+		sendSYNs(1, 2)
+		spared, _ := must(in.Next()), must(in.Next())
+		time.Sleep(3 * time.Second)
+		sendSYNs(3)
+		fresh := must(in.Next())
+		go spared.Accept()
+		go fresh.Accept()
+		time.Sleep(4 * time.Second)
+		sendSYNs(4, 5)
+		synctest.Wait()
+		expectError(t, "the handshake after a slow dial", spared.Context().Err(), context.Canceled)
+		expectError(t, "the handshake after a fast dial", fresh.Context().Err(), context.Canceled)
+	})
+}
+
 // After a burst, the repeated SYNs of its clients must not keep evicting all later dials.
 func TestSlowDialsRecoverFromBurst(t *testing.T) {
 	eachRig(t, func(r rig) {
