@@ -4,7 +4,6 @@ package dhcp
 
 import (
 	"encoding/binary"
-	"math"
 	"net/netip"
 	"time"
 
@@ -24,8 +23,14 @@ const (
 	minRenewalInterval = time.Minute      // the shortest time between requests to extend the lease
 )
 
-// leastMaxSize is the least value of the option "maximum message size" (RFC 2132, section 9.10).
-const leastMaxSize = 576
+// The bounds of the option "maximum message size", in bytes.
+const (
+	leastMaxSize = 576 // RFC 2132, section 9.10
+
+	// The network's MTU may be below ours until the lease tells us, and a fragmented reply is lost.
+	// Any network that can carry IPv6 has this much.
+	mostMaxSize = 1280
+)
 
 // delay returns how long to wait for a reply to the n-th message in a row, counted
 // from 1.
@@ -172,7 +177,7 @@ func (c *Client) newRequest(k dhcpv4.MessageType, secs uint16) *dhcpv4.DHCPv4 {
 	))
 	// Without this option, a server leaves out the routes that don't fit into the minimum. The size
 	// includes the IP and UDP headers (RFC 3442).
-	m.UpdateOption(dhcpv4.OptMaxMessageSize(uint16(min(max(c.cfg.MTU, leastMaxSize), math.MaxUint16))))
+	m.UpdateOption(dhcpv4.OptMaxMessageSize(uint16(min(max(c.cfg.MTU, leastMaxSize), mostMaxSize))))
 	if c.cfg.HostName != "" {
 		m.UpdateOption(dhcpv4.OptHostName(c.cfg.HostName))
 	}

@@ -9,9 +9,10 @@ import (
 	"github.com/ringtail-net/ringtail/stack/internal/stacktest"
 )
 
-// Without the option, a server leaves out the routes that don't fit into 576 bytes.
+// Without the option, a server leaves out the routes that don't fit into 576 bytes. With more
+// than 1,280, its reply may not fit the network.
 func TestDHCPStatesLargestMessage(t *testing.T) {
-	for mtu, want := range map[int]uint16{1500: 1500, 1400: 1400, 500: 576} {
+	for mtu, want := range map[int]uint16{1500: 1280, 1000: 1000, 500: 576} {
 		w := newWorld(t, 1)
 		d := stacktest.NewDHCPServer(w.link(), time.Hour)
 		w.open(stack.Config{}, stack.Interface{DHCP: true, MTU: mtu})
