@@ -20,7 +20,7 @@ func TestPausesHideNoFailure(t *testing.T) {
 		{"TestUnpausedGreetsQuickly", hidden, `in 1 of 7 seeds`, "order of a map"},
 		{"TestUnpausedGreetsTwice", hidden, `in [1-5] of 6 seeds`, "order of a map"},
 		{"TestUnpausedHasBadLuck", "Flaky tests", `of 6 seeds(?s:.*)order of a map`, "pauses|test's log"},
-		{"TestUnpausedIsPartitioned", "Failed with every seed", `lost packet(?s:.*)test's log`, "without faults|repeat this run"},
+		{"TestUnpausedIsPartitioned", "Failed with every seed", `lost packet: .*\n.*THE TEST .*server(?s:.*)test's log`, "without faults|repeat this run"},
 	} {
 		r.want(t, c.test, "fail", "")
 		e := entryOf(r.stderr, c.test)
