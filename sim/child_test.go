@@ -325,7 +325,7 @@ func TestMisuse(t *testing.T) {
 	dir := t.TempDir()
 	for what, want := range map[string][]string{
 		"fails":                 {"so it is", "seed 4", "go test -run '^TestChild$' -sim.seed=4", "capture: " + dir, "identity: ", "gVisor v"},
-		"dials at one moment":   {"was seed 3;", "it may not repeat: 2 times several goroutines of a host opened sockets for one address"},
+		"dials at one moment":   {"was seed 3;", "may not repeat", "ringtail sim test -run '^TestChild$' -sim.seed=3 -sim.runs=100", "that 2 times several goroutines of a host opened sockets for one address"},
 		"differs":               {"run 2 of seed 3 is not the first one again", "event 1 was\n", "(a chance that the seed does not decide:"},
 		"panics":                {"panic: oh", "-sim.seed=3"},
 		"panics after an error": {"so it is", "panic: oh", "-sim.seed=3", "capture: " + dir},

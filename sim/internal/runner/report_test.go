@@ -9,7 +9,7 @@ import (
 func TestCommand(t *testing.T) {
 	t.Run("it's", func(t *testing.T) {
 		got := command(t, "sim.shrink", "/tmp/my dir/x")
-		if !strings.HasPrefix(got, `go test -run '^TestCommand$/^it'\''s$' `) || !strings.HasSuffix(got, ` '-sim.shrink=/tmp/my dir/x'`) {
+		if !strings.HasPrefix(got, "go test ") || !strings.Contains(got, ` -run '^TestCommand$/^it'\''s$' `) || !strings.HasSuffix(got, ` '-sim.shrink=/tmp/my dir/x'`) {
 			t.Error(got)
 		}
 	})
