@@ -100,6 +100,9 @@ func TestIdleLeaderStepsDown(t *testing.T) {
 		if <-done; !g.TakeWoken() {
 			t.Error("the poller would not yield to the waiter")
 		}
+		if idle.isParked {
+			t.Error("the waiter would count as parked in its next wait")
+		}
 		busy, done := wait(g)
 		if d.Wake(); !leads(g, busy) {
 			t.Error("a waiter steps down although its turn has woken no parked goroutine")

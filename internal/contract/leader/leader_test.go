@@ -219,6 +219,21 @@ func TestWaiterThatSteppedDownLeadsAfterClose(t *testing.T) {
 	})
 }
 
+// Close wakes only the waiters that have already stepped down, so none may do so afterwards.
+func TestNoWaiterStepsDownAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, d := newPolledGroup(t, true)
+		w, done := wait(g)
+		g.Close()
+		g.MarkWoken()
+		if d.Wake(); !leads(g, w) {
+			t.Error("the waiter has stepped down")
+		}
+		g.Signal(w)
+		<-done
+	})
+}
+
 func TestWaiterThatParksLeavesThePollerLeading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := newPolledGroup(t, true)
