@@ -10,12 +10,14 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"golang.org/x/net/dns/dnsmessage"
 )
 
 // serveDNS starts the name server of h, at which every name has the addresses 10.0.0.7 and fd00::7.
+// The IPv6 address takes 100 ms.
 func serveDNS(t *testing.T, h *Host) {
 	n := must(h.Net(t.Context()))
 	n.SetNames(api.Names{Servers: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.2:53")}})
@@ -40,6 +42,9 @@ func serveDNS(t *testing.T, h *Host) {
 			header := dnsmessage.ResourceHeader{Name: question.Name, Class: question.Class}
 			m.Response, m.RecursionAvailable = true, true
 			m.Answers = []dnsmessage.Resource{{Header: header, Body: records[question.Type]}}
+			if question.Type == dnsmessage.TypeAAAA {
+				time.Sleep(100 * time.Millisecond)
+			}
 			server.WriteTo(must(m.Pack()), client)
 		}
 	}()
@@ -49,12 +54,16 @@ func TestLookupIPQueriesTheRequestedFamily(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t)
 		serveDNS(t, h)
-		for network, want := range map[string]string{"ip": "[10.0.0.7 fd00::7]", "ip4": "[10.0.0.7]", "udp6": "[fd00::7]"} {
+		for network, want := range map[string]string{
+			"ip": "[10.0.0.7 fd00::7]", "ip4": "[10.0.0.7]", "udp6": "[fd00::7]",
+			"tcp": "[10.0.0.7]", // a dial doesn't wait that long
+		} {
 			got, err := h.LookupIP(t.Context(), network, "peer.test")
 			slices.SortFunc(got, netip.Addr.Compare)
 			if err != nil || fmt.Sprint(got) != want {
 				t.Errorf("%s: got %v, %v, want %s", network, got, err, want)
 			}
+			time.Sleep(time.Second) // the server is idle again
 		}
 	})
 }
