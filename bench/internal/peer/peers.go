@@ -14,8 +14,7 @@ var Base = []Peer{
 	{Name: "kernel-build", Net: true, Kernel: true, Cable: Veth, Offloads: true, Unchanged: true, Env: []string{"RINGTAIL_HAL="}},
 	{
 		Name: "ours-packet-build", Net: true, Kernel: true, Cable: Veth, Offloads: true, Unchanged: true,
-		// The client has one address, and the commit of --base may limit an address to 4,096 connections.
-		Env: []string{"RINGTAIL_HAL=packet:{if}", "RINGTAIL_ADDR=kernel", "RINGTAIL_MAX_CONNS_PER_PEER=65536"},
+		Env: []string{"RINGTAIL_HAL=packet:{if}", "RINGTAIL_ADDR=kernel"},
 	},
 	{
 		Name: "ours-packet-build-own", Net: true, Cable: Veth, Offloads: true, Unchanged: true,
@@ -27,12 +26,15 @@ var Base = []Peer{
 	{Name: "ours-packet-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "packet:{if}", "{addr}"}},
 	{Name: "ours-packet-shared", Net: true, Kernel: true, Cable: Veth, Offloads: true, Words: []string{"net", "packet:{if}", "kernel"}},
 	{Name: "ours-packet-server", Net: true, Cable: Veth, Offloads: true, Words: []string{"server-tls", "packet:{if}", "{addr}"}, Only: bareTLS},
+	{Name: "ours-packet-echo", Cable: Veth, Offloads: true, Words: []string{"server", "packet:{if}", "{addr}"}, Only: []string{"tcp-rtt", "echo-64"}},
 	{Name: "ours-afxdp", Cable: Veth, Offloads: true, Words: []string{"queue", "afxdp:{if}", "{addr}"}},
 	{Name: "ours-afxdp-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}", "{addr}"}},
+	{Name: "ours-afxdp-shared", Net: true, Kernel: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}?ignore-firewall", "kernel"}},
 	{Name: "ours-afxdp-ring-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}?gso=off", "{addr}"}},
 	{Name: "ours-afxdp-gso", Cable: Veth, Offloads: true, Words: []string{"queue", "afxdp:{if}?gso=on", "{addr}"}},
 	{Name: "ours-afxdp-gso-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}?gso=on", "{addr}"}},
 	{Name: "ours-tap-net", Net: true, Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}"}},
+	{Name: "ours-tun-relay", Cable: TUN, Words: []string{"intercept", "tun:{if}?netns={netns}&host={host}", ""}},
 	{
 		Name: "ours-tap-c", Cable: Made, Offloads: true, Only: []string{"tcp-rtt", "echo-64", "echo-512", "echo-1000", "pipeline"},
 		Build: []string{"make", "-C", "../capi", "OUT={dir}", "{dir}/echo"}, Words: []string{"demikernel", "{dir}/echo", "tap:{if}?host={host}", "{addr}"},

@@ -88,7 +88,7 @@ func feedOnQueue(words []string, in io.Reader, out io.Writer) error {
 	if len(words) != 3 {
 		return fmt.Errorf("want a spec, an address, and unicast or multicast, not %q", words)
 	}
-	h, err := Open(words[0], words[1], "0")
+	h, err := open(words[0], words[1], 0, false)
 	if err != nil {
 		return err
 	}

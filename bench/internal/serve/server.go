@@ -1,5 +1,3 @@
-//go:build !noserver
-
 package serve
 
 import (
@@ -11,13 +9,7 @@ import (
 	"github.com/ringtail-net/ringtail/server"
 )
 
-// --base leaves this file out if its commit lacks package server.
-func init() {
-	Roles["server"] = OnHost(onServer)
-	Roles["server-tls"] = OnHost(onServerWithTLS)
-}
-
-// onServer answers the generator on memif with package server.
+// onServer answers the C client and the generator on memif with package server.
 func onServer(host *ringtail.Host, in io.Reader, out io.Writer) error {
 	s := &server.Server{Handler: respond}
 	ports := []uint16{EchoPort, DownloadPort, OneEchoPort, LargePort, SmallUploadPort, SmallDownloadPort, LargeUploadPort}

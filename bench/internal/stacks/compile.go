@@ -55,11 +55,7 @@ func compileBase(ctx context.Context, commit, parent string, withUnchanged bool)
 	s.run("tar", "-xf", archive, "-C", source)
 	s.run("cp", "go.mod", "go.sum", dir)
 	s.run("go", "mod", "edit", "-replace", "github.com/ringtail-net/ringtail="+source, modfile)
-	tags := buildTags()
-	if _, err := os.Stat(filepath.Join(source, "server")); err != nil {
-		tags += ",noserver"
-	}
-	s.run("go", "build", "-mod=mod", "-modfile", modfile, "-buildvcs=false", "-tags", tags, "-o", p.self, ".")
+	s.run("go", "build", "-mod=mod", "-modfile", modfile, "-buildvcs=false", "-tags", buildTags(), "-o", p.self, ".")
 	if s.err != nil || !withUnchanged {
 		return p, s.err
 	}
