@@ -45,3 +45,24 @@ func TestPages(t *testing.T) {
 	}
 	testenv.Document(t, "../docs/reference/benchmarks.svg", []byte(r.Chart()))
 }
+
+// A TUN's offloads do nothing for small packets. If gVisor is much faster with them there, its two
+// columns differ in more than the offloads, and one of our ratios is too high.
+func TestRivalIsTheSameInBothColumns(t *testing.T) {
+	r, err := report.Load("figures.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, work := range []string{"connect", "udp-rtt", "echo-64"} {
+		var figures []float64
+		for _, ratio := range r.Ratios {
+			if ratio.Workload == work && strings.HasPrefix(ratio.Against, "gvisor-tun") {
+				figures = append(figures, ratio.MedianRound[1])
+			}
+		}
+		// The figures are from different rounds, between which a machine's speed varies.
+		if len(figures) != 2 || slices.Max(figures) > 1.3*slices.Min(figures) {
+			t.Errorf("%s: gVisor has %v with and without offloads", work, figures)
+		}
+	}
+}

@@ -100,11 +100,11 @@ func (r *Result) openLoop() string {
 
 // proxies returns the table of the proxies on DPDK.
 func (r *Result) proxies() string {
-	rates := func(peer string) []Key {
-		return []Key{{peer, fStack, "dpdk-proxy", workload.Rate}, {peer, fStack, "dpdk-proxy-connect", workload.Rate}}
+	rates := func(against string) []Key {
+		return []Key{{dpdkBalancer, against, "dpdk-proxy", workload.Rate}, {dpdkBalancer, against, "dpdk-proxy-connect", workload.Rate}}
 	}
-	return r.grid("| proxy | kept connections | a connection for each request |", true,
-		line{"example load-balancer", rates(dpdkBalancer)}, line{"net API with `io.Copy`", rates(dpdkNet)})
+	return r.grid("| against | kept connections | a connection for each request |", true,
+		line{"a proxy that we wrote on F-Stack", rates(fStack)}, line{"the net API with `io.Copy`", rates(dpdkNet)})
 }
 
 // tunnels returns the table of the transparent proxies.
@@ -171,7 +171,7 @@ func (r *Result) scaling(knownMachine string) string {
 	return s + shown.notes(knownMachine)
 }
 
-// The rows on the first screen of README.md.
+// The rows that lead the chart. The first screen of README.md has tunGSOHeadline and httpHeadline.
 var (
 	tunGSOHeadline = Key{tunByName, tunGVisorGSO, "bulk-down", workload.Rate}
 	tunHeadline    = Key{tunByFD, tunGVisor, "bulk-down", workload.Rate}
@@ -180,16 +180,14 @@ var (
 )
 
 // headlineText has no absolute figure, because the machine's speed varies between rounds.
-const headlineText = `- **[VPN clients and transparent proxies](docs/guides/proxy.md)** download **%.1f times as fast as on gVisor** from a TUN
-  without offloads, which is what a phone has. With Linux's offloads on both sides, the factor is %.1f.
-- **Servers that are saturated with small messages.** Unchanged net/http runs **%.1f times as fast as on the kernel**. Our event loop on DPDK echoes
-  **%.1f times as fast as F-Stack**, a stack in C.
+const headlineText = `- **VPN clients and transparent proxies** download **%.1f times as fast as on gVisor**, or more ([conditions](docs/reference/benchmarks.md#how-fast-is-a-transparent-proxy)).
+- **Servers that are saturated with small messages.** Unchanged net/http runs **%.1f times as fast as on the kernel** ([conditions](docs/reference/benchmarks.md#what-does-an-unchanged-server-gain)).
 `
 
 // Readme returns the generated blocks of README.md in Markdown, by their names.
 func (r *Result) Readme() map[string]string {
 	ratio := func(k Key) float64 { return r.find(k).Median }
-	return map[string]string{"headline": fmt.Sprintf(headlineText, ratio(tunHeadline), ratio(tunGSOHeadline), ratio(httpHeadline), ratio(echoHeadline))}
+	return map[string]string{"headline": fmt.Sprintf(headlineText, ratio(tunGSOHeadline), ratio(httpHeadline))}
 }
 
 // find returns the ratio of a row, which r must have.

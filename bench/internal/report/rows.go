@@ -12,6 +12,7 @@ const (
 	shared     = "ours-packet-shared"
 	xdp        = "ours-afxdp"
 	xdpNet     = "ours-afxdp-net"
+	xdpShared  = "ours-afxdp-shared"
 	xdpRingNet = "ours-afxdp-ring-net"
 	xdpGSONet  = "ours-afxdp-gso-net"
 	packet     = "ours-packet"
@@ -121,8 +122,6 @@ var Rows = []Row{
 
 	{"proxy, example load-balancer, kept connections" + byDPDK, Key{dpdkBalancer, fStack, "dpdk-proxy", workload.Rate}, unlisted},
 	{"proxy, example load-balancer, new connections" + byDPDK, Key{dpdkBalancer, fStack, "dpdk-proxy-connect", workload.Rate}, unlisted},
-	{"proxy, net API, kept connections" + byDPDK, Key{dpdkNet, fStack, "dpdk-proxy", workload.Rate}, unlisted},
-	{"proxy, net API, new connections" + byDPDK, Key{dpdkNet, fStack, "dpdk-proxy-connect", workload.Rate}, unlisted},
 	{"proxy, example load-balancer, kept connections" + byDPDK, Key{dpdkBalancer, dpdkNet, "dpdk-proxy", workload.Rate}, unlisted},
 	{"proxy, example load-balancer, new connections" + byDPDK, Key{dpdkBalancer, dpdkNet, "dpdk-proxy-connect", workload.Rate}, unlisted},
 
@@ -176,6 +175,8 @@ var Rows = []Row{
 	{"gRPC, unary calls, AF_XDP", Key{xdpNet, goNet, "grpc", workload.Rate}, unlisted},
 	{"net/http, responses of 1 MB, AF_XDP, `gso=off`", Key{xdpRingNet, goNet, "page-1m", workload.Rate}, onXDP},
 	{"net/http, responses of 1 MB, AF_XDP, `gso=on`", Key{xdpGSONet, goNet, "page-1m", workload.Rate}, onXDP},
+	{"UDP echo: round trip, AF_XDP, `--addr kernel`", Key{xdpShared, goNet, "udp-rtt", workload.P50}, onXDP},
+	{"miekg/dns, AF_XDP, `--addr kernel`", Key{xdpShared, goNet, "dns", workload.Rate}, onXDP},
 	{"net/http beside a computing goroutine, AF_XDP", Key{xdpNet, goNet, "busy", workload.Rate}, unlisted},
 	{"net/http, HTTP/2, packet socket", Key{packetNet, goNet, "h2", workload.Rate}, unlisted},
 	{"gRPC, packet socket", Key{packetNet, goNet, "grpc", workload.Rate}, unlisted},

@@ -13,31 +13,33 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
 )
 
-// An offloadingLink lets gVisor exchange whole GSO packets with a TUN, which its link endpoint for
-// descriptors can do only with a packet socket. It is less work than the glue of tailscale and
-// sing-tun does, since that segments the packets.
-type offloadingLink struct {
+// A tunLink is the fastest link to a TUN that we have found for gVisor. Its own link for descriptors
+// blocks a thread, so that each packet costs a switch of threads, and it can exchange whole GSO
+// packets only with a packet socket.
+type tunLink struct {
 	*channel.Endpoint // only for its accessors, and to receive
 	fd                int
+	header            int // the length of the virtioHeader; 0 without offloads
 }
 
 // A virtioHeader precedes each packet of a TUN with IFF_VNET_HDR.
 type virtioHeader [10]byte
 
-func newOffloadingLink(fd int) (stack.LinkEndpoint, error) {
-	l := &offloadingLink{channel.New(1, tunMTU, ""), fd}
-	l.LinkEPCapabilities, l.SupportedGSOKind = stack.CapabilityRXChecksumOffload, stack.HostGSOSupported
-	if err := unix.SetNonblock(fd, true); err != nil {
-		return nil, err
+func newTUNLink(fd int, hasOffloads bool) (stack.LinkEndpoint, error) {
+	l := &tunLink{Endpoint: channel.New(1, tunMTU, ""), fd: fd}
+	l.LinkEPCapabilities, l.SupportedGSOKind = stack.CapabilityRXChecksumOffload, stack.GVisorGSOSupported
+	if err := unix.SetNonblock(fd, true); err != nil || !hasOffloads {
+		return l, err
 	}
+	l.header, l.SupportedGSOKind = len(virtioHeader{}), stack.HostGSOSupported
 	return l, unix.IoctlSetInt(fd, unix.TUNSETOFFLOAD, unix.TUN_F_CSUM|unix.TUN_F_TSO4)
 }
 
 // GSOMaxSize implements stack.GSOEndpoint.
-func (l *offloadingLink) GSOMaxSize() uint32 { return 65000 }
+func (l *tunLink) GSOMaxSize() uint32 { return 65000 }
 
 // Attach implements stack.LinkEndpoint. The link receives until the process exits.
-func (l *offloadingLink) Attach(d stack.NetworkDispatcher) {
+func (l *tunLink) Attach(d stack.NetworkDispatcher) {
 	l.Endpoint.Attach(d)
 	go func() {
 		for f, b := os.NewFile(uintptr(l.fd), "tun"), make([]byte, 66<<10); ; {
@@ -45,7 +47,7 @@ func (l *offloadingLink) Attach(d stack.NetworkDispatcher) {
 			if err != nil {
 				return
 			}
-			p := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(b[len(virtioHeader{}):n])})
+			p := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(b[l.header:n])})
 			l.InjectInbound(ipv4.ProtocolNumber, p)
 			p.DecRef()
 		}
@@ -53,7 +55,7 @@ func (l *offloadingLink) Attach(d stack.NetworkDispatcher) {
 }
 
 // WritePackets implements stack.LinkEndpoint. It writes in the sender's goroutine.
-func (l *offloadingLink) WritePackets(packets stack.PacketBufferList) (int, tcpip.Error) {
+func (l *tunLink) WritePackets(packets stack.PacketBufferList) (int, tcpip.Error) {
 	for _, p := range packets.AsSlice() {
 		var h virtioHeader
 		if g := p.GSOOptions; g.Type != stack.GSONone && g.NeedsCsum {
@@ -68,7 +70,7 @@ func (l *offloadingLink) WritePackets(packets stack.PacketBufferList) (int, tcpi
 		}
 		var room [8]unix.Iovec
 		v := room[:0]
-		for _, b := range append([][]byte{h[:]}, p.AsSlices()...) {
+		for _, b := range append([][]byte{h[:l.header]}, p.AsSlices()...) {
 			v = append(v, unix.Iovec{Base: unsafe.SliceData(b)})
 			v[len(v)-1].SetLen(len(b))
 		}
