@@ -180,7 +180,7 @@ var (
 )
 
 // headlineText has no absolute figure, because the machine's speed varies between rounds.
-const headlineText = `- **VPN clients and transparent proxies** download **%.1f times as fast as on gVisor**, or more ([conditions](docs/reference/benchmarks.md#how-fast-is-a-transparent-proxy)).
+const headlineText = `- **VPN clients and transparent proxies** download **%.1f times as fast as on gVisor** ([conditions](docs/reference/benchmarks.md#how-fast-is-a-transparent-proxy)).
 - **Servers that are saturated with small messages.** Unchanged net/http runs **%.1f times as fast as on the kernel** ([conditions](docs/reference/benchmarks.md#what-does-an-unchanged-server-gain)).
 `
 
