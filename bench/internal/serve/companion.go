@@ -3,7 +3,6 @@ package serve
 import (
 	"context"
 	"io"
-	"log"
 	"net"
 	"net/http"
 	"net/netip"
@@ -39,17 +38,15 @@ const (
 	companionAddr = "127.0.0.1:9001"
 )
 
-// repeat calls f ten times a second. Real scrapers and health checks are slower, but would often
-// miss a measurement.
-func repeat(f func() error) {
+// repeat calls f now, and returns its error. It then calls f ten times a second, because a real
+// scraper or health check would often miss a measurement.
+func repeat(f func() error) error {
 	go func() {
 		for range time.Tick(100 * time.Millisecond) {
-			if err := f(); err != nil {
-				log.Print(err) // the host closes at the end
-				return
-			}
+			f() // fails once the host is closed
 		}
 	}()
+	return f()
 }
 
 func get(c *http.Client, url string) error {
@@ -91,16 +88,14 @@ func healthChecks(h *ringtail.Host) error {
 	}
 	go http.Serve(ln, site())
 	client := httpclient.New(h.Net())
-	repeat(func() error { return get(client, "http://"+companionAddr+"/json") })
-	return nil
+	return repeat(func() error { return get(client, "http://"+companionAddr+"/json") })
 }
 
 func scrapedMetrics(h *ringtail.Host) error {
 	if _, err := debug.Serve(h, companionAddr); err != nil {
 		return err
 	}
-	repeat(func() error { return get(http.DefaultClient, "http://"+companionAddr+"/metrics") })
-	return nil
+	return repeat(func() error { return get(http.DefaultClient, "http://"+companionAddr+"/metrics") })
 }
 
 func idleInterceptor(h *ringtail.Host) error {
@@ -131,14 +126,13 @@ func lookups(h *ringtail.Host) error {
 		}
 	}()
 	h.Net().SetNames(api.Names{Servers: []netip.AddrPort{netip.MustParseAddrPort(companionAddr)}})
-	repeat(func() error {
+	return repeat(func() error {
 		_, err := h.Net().LookupHost(context.Background(), "backend.test")
 		if dns, ok := err.(*net.DNSError); ok && dns.IsNotFound {
 			return nil
 		}
 		return err
 	})
-	return nil
 }
 
 func secondHost(*ringtail.Host) error {
