@@ -42,6 +42,10 @@ func withCompanions(rows []report.Row, peers []peer.Peer, companions []string) (
 			if p.Cable == peer.TUN && (companion == "interceptor" || companion == "dhcp") {
 				continue // a proxy intercepts already, and a TUN has no DHCP
 			}
+			if companion == "interceptor" && p.Words[1] == "packet:{if}" { // the kernel's MAC address won't do
+				p.Words = slices.Clone(p.Words)
+				p.Words[1] += "?mac=02:00:00:00:00:01"
+			}
 			p.Name += "+" + companion
 			p.Env = append(slices.Clip(p.Env), serve.CompanionVariable+"="+companion)
 			if !slices.Contains(peerNames(peers), p.Name) {

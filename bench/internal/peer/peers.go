@@ -34,7 +34,7 @@ var Base = []Peer{
 	{Name: "ours-afxdp-gso", Cable: Veth, Offloads: true, Words: []string{"queue", "afxdp:{if}?gso=on", "{addr}"}},
 	{Name: "ours-afxdp-gso-net", Net: true, Cable: Veth, Offloads: true, Words: []string{"net", "afxdp:{if}?gso=on", "{addr}"}},
 	{Name: "ours-tap-net", Net: true, Cable: Made, Offloads: true, Words: []string{"net", "tap:{if}?host={host}", "{addr}"}},
-	{Name: "ours-tun-relay", Cable: TUN, Words: []string{"intercept", "tun:{if}?netns={netns}&host={host}", ""}},
+	{Name: "ours-tun-relay", Cable: TUN, Words: []string{"intercept", "tun:{if}?netns={netns}&host={host}", "198.19.1.2/32"}}, // for its companions
 	{
 		Name: "ours-tap-c", Cable: Made, Offloads: true, Only: []string{"tcp-rtt", "echo-64", "echo-512", "echo-1000", "pipeline"},
 		Build: []string{"make", "-C", "../capi", "OUT={dir}", "{dir}/echo"}, Words: []string{"demikernel", "{dir}/echo", "tap:{if}?host={host}", "{addr}"},
