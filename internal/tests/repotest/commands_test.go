@@ -60,6 +60,8 @@ func (k checker) check(c command) error {
 	switch program, args := c.words[0], c.words[1:]; {
 	case program == "go":
 		return k.checkGo(c.dir, args)
+	case strings.Contains(program, "="): // sets a variable of the shell
+		return nil
 	case path.Base(program) == "ringtail":
 		return k.checkRingtail(args)
 	case strings.HasPrefix(program, "./") && k.isExample(program):
@@ -126,7 +128,7 @@ func (k checker) checkGo(dir string, args []string) error {
 	}
 	verb := args[0]
 	switch verb {
-	case "get", "mod", "install", "doc", "list", "clean": // in any module
+	case "get", "mod", "install", "doc", "list", "clean", "env": // in any module
 		return nil
 	case "tool":
 		if len(args) > 1 && args[1] == "ringtail" {
