@@ -332,7 +332,8 @@ func TestDNSMasqOverload(t *testing.T) {
 	long := strings.Repeat("x", 110)
 	d := startDNSMasq(t, ns, "br0", "--dhcp-range=10.77.0.50,10.77.0.99,255.255.255.0,2m",
 		"--dhcp-option-force=6,"+strings.Join(list, ","), "--dhcp-option-force=225,"+long, "--dhcp-option-force=226,"+long)
-	h := d.lease(stack.Config{Interfaces: []stack.Interface{{Name: "eth0", Device: dev, DHCP: true}}})
+	// With a larger MTU, the client asks for a message in which all options fit.
+	h := d.lease(stack.Config{Interfaces: []stack.Interface{{Name: "eth0", Device: dev, DHCP: true, MTU: 576}}})
 	l, _ := h.Leases()
 	if len(l) != 1 || len(l[0].DNS) != len(list) || l[0].DNS[26].String() != list[26] {
 		t.Errorf("leases: %+v\n%s", l, read(d.log))
