@@ -111,3 +111,18 @@ func TestIdleLeaderStepsDown(t *testing.T) {
 		<-done
 	})
 }
+
+// An event loop receives before it waits. If that has woken the net API's goroutines, it would yield
+// to all of them as the leader, and its own clients would wait.
+func TestWaiterDoesNotLeadForWokenGoroutines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, _ := newPolledGroup(t, true)
+		park(g)()
+		w, done := wait(g)
+		if !leads(g, &g.poller) {
+			t.Error("the poller does not lead")
+		}
+		g.Signal(w)
+		<-done
+	})
+}
