@@ -43,6 +43,7 @@ type Packer interface {
 type Unpacker interface {
 	// RxParcels is Rx for callers that can read parcels. If fs[i] represents a
 	// parcel, ps[i] is that parcel, and fs[i] has its metadata. The caller releases
-	// both, separately. Otherwise ps[i] is nil. fs and ps have the same length.
+	// both, separately. Otherwise ps[i] is nil. fs and ps have the same length. Only
+	// GSO packets are passed on as parcels.
 	RxParcels(fs []Frame, ps []Parcel) (int, error)
 }

@@ -163,6 +163,9 @@ func (l *lab) newGSO(k gsoKind, d direction) gsoPacket {
 	f := gsoPacket{port: uint16(42000 + l.id&0x3ff), v6: k.v6}
 	f.meta = hal.Meta{NeedsCsum: true, GSO: k.gso, GSOSize: uint16(min(500, l.info.MTU-iphdr.V6Len-tcpLen))}
 	f.payload = make([]byte, int(f.meta.GSOSize)*7/2)
+	if k.gso == hal.GSONone {
+		f.payload, f.meta.GSOSize = f.payload[:f.meta.GSOSize], 0
+	}
 	for i := range f.payload {
 		f.payload[i] = byte(i * 31)
 	}

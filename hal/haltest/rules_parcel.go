@@ -14,7 +14,7 @@ var parcelRules = []rule{
 		far:  true,
 		run: func(l *lab) {
 			packer := l.packer()
-			for _, k := range gsoKinds {
+			for _, k := range append(gsoKinds, gsoKind{"a single segment", hal.Csum, hal.GSONone, false}) {
 				if l.info.TxOffloads&k.offload == 0 {
 					continue
 				}

@@ -12,8 +12,8 @@ import (
 //
 // The socket, the core, shedding and the handler of [Bridge.SetControl] depend only on a datagram's
 // destination, so the first datagram of such a run decides for all. A run ends with its burst, so
-// no socket or address of this core can change meanwhile. It also ends before a parcel, because a
-// bridge sends only GSO packets as parcels.
+// no socket or address of this core can change meanwhile. It also ends before a parcel, because
+// only GSO packets arrive as parcels.
 func (in *datagramInput) receiveRun(h *offload.Headers, rest []hal.Frame) (frames int) {
 	if len(rest) == 0 || !in.hasOwner(h) {
 		return 0

@@ -15,7 +15,7 @@ import (
 // the current segment's headers, with the IP addresses at ips and the TCP header at l4.
 //
 // A run ends where an ACK is due, because a window of 64 KiB must not depend on a single ACK. It also
-// ends before a parcel, because a bridge sends only GSO packets as parcels.
+// ends before a parcel, because only GSO packets arrive as parcels.
 func (in *FlowInput) joinRun(head []byte, ips, l4 int, later []hal.Frame) {
 	s := &in.segment
 	room := 0
