@@ -54,15 +54,14 @@ func TestRivalIsTheSameInBothColumns(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, work := range []string{"connect", "udp-rtt", "echo-64"} {
-		var figures []float64
+		var ratios []float64 // unlike absolute figures, these don't vary with the machine's speed
 		for _, ratio := range r.Ratios {
 			if ratio.Workload == work && strings.HasPrefix(ratio.Against, "gvisor-tun") {
-				figures = append(figures, ratio.MedianRound[1])
+				ratios = append(ratios, ratio.Median)
 			}
 		}
-		// The figures are from different rounds, between which a machine's speed varies.
-		if len(figures) != 2 || slices.Max(figures) > 1.3*slices.Min(figures) {
-			t.Errorf("%s: gVisor has %v with and without offloads", work, figures)
+		if len(ratios) != 2 || slices.Max(ratios) > 1.2*slices.Min(ratios) {
+			t.Errorf("%s: the ratios to gVisor are %v with and without offloads", work, ratios)
 		}
 	}
 }

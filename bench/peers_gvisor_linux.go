@@ -13,6 +13,7 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/adapters/gonet"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
+	"gvisor.dev/gvisor/pkg/tcpip/link/qdisc/fifo"
 	"gvisor.dev/gvisor/pkg/tcpip/link/xdp"
 	"gvisor.dev/gvisor/pkg/tcpip/network/arp"
 	"gvisor.dev/gvisor/pkg/tcpip/network/ipv4"
@@ -27,7 +28,10 @@ import (
 
 func init() {
 	roles["gvisor-xdp"] = serveGVisor
-	peers = append(peers, peer.Peer{Name: "gvisor-xdp", Net: true, Cable: peer.Veth, Words: []string{"gvisor-xdp", "{if}", "{addr}"}})
+	peers = append(peers, peer.Peer{
+		Name: "gvisor-xdp", Net: true, Cable: peer.Veth, Words: []string{"gvisor-xdp", "{if}", "{addr}"},
+		Env: []string{"GOMAXPROCS=2"}, // its link blocks a thread, so a spare P helps even on one CPU
+	})
 }
 
 // serveGVisor serves on gVisor as in gVisor's documentation: with its link endpoint, its protocols
@@ -71,7 +75,7 @@ func newStack(link stack.LinkEndpoint, addr netip.Prefix) (*stack.Stack, error) 
 			return nil, fmt.Errorf("a TCP option: %v", err)
 		}
 	}
-	if err := s.CreateNIC(1, link); err != nil {
+	if err := createNIC(s, link); err != nil {
 		return nil, fmt.Errorf("the interface: %v", err)
 	}
 	protocolAddr := tcpip.ProtocolAddress{
@@ -83,6 +87,12 @@ func newStack(link stack.LinkEndpoint, addr netip.Prefix) (*stack.Stack, error) 
 	}
 	s.SetRouteTable([]tcpip.Route{{Destination: header.IPv4EmptySubnet, NIC: 1}})
 	return s, nil
+}
+
+// createNIC adds NIC 1 with the queue that runsc uses. The queue sends packets in batches, which
+// gains a seventh for net/http on AF_XDP, and for a download through a TUN without offloads.
+func createNIC(s *stack.Stack, link stack.LinkEndpoint) tcpip.Error {
+	return s.CreateNICWithOptions(1, link, stack.NICOptions{QDisc: fifo.New(link, 1, 1000)})
 }
 
 // bare is the NetAPI of gVisor's adapter.

@@ -26,6 +26,9 @@ var (
 	guestAddr  = netip.MustParsePrefix("192.168.127.2/24")
 )
 
+// mtu is the largest that both gateways take. Each is fastest with it.
+const mtu = "65520"
+
 // gatewayVariable makes the test's program a gateway on the device that it names.
 const gatewayVariable = "GUESTS_GATEWAY"
 
@@ -41,7 +44,7 @@ func TestMain(m *testing.M) {
 }
 
 // BenchmarkVM passes 512 MiB of TCP through a gateway on vm: and through gvproxy of gvisor-tap-vsock, in turns. Both
-// listen for QEMU's stream, with an MTU of 1500. The guest is a host on vm:?connect, and the server is on 127.0.0.1 of a
+// listen for QEMU's stream, with the same MTU. The guest is a host on vm:?connect, and the server is on 127.0.0.1 of a
 // namespace. It reports medians: Gbit for each second of the gateway's CPU time, their ratio in each round, and
 // Gbit/s. It needs root, for the namespace:
 //
@@ -51,7 +54,7 @@ func BenchmarkVM(b *testing.B) {
 	dir := b.TempDir()
 	gvproxy, err := exec.LookPath("gvproxy")
 	if err != nil { // it is built outside of this module, because it needs its own version of gVisor
-		install := exec.Command("go", "install", "github.com/containers/gvisor-tap-vsock/cmd/gvproxy@v0.8.9")
+		install := exec.Command("go", "install", "github.com/containers/gvisor-tap-vsock/cmd/gvproxy@v0.9.1")
 		install.Env, gvproxy = append(install.Environ(), "GOBIN="+dir), filepath.Join(dir, "gvproxy")
 		if out, err := install.CombinedOutput(); err != nil {
 			b.Fatalf("%v: %s", err, out)
@@ -62,8 +65,8 @@ func BenchmarkVM(b *testing.B) {
 		name, loopback string // loopback is the guest's address for 127.0.0.1
 		command        []string
 	}{
-		{"vm", gateway.LoopbackAddr, []string{"env", gatewayVariable + "=vm:" + socket, os.Args[0]}},
-		{"gvproxy", "192.168.127.254", []string{gvproxy, "--listen-qemu", "unix://" + socket, "--ssh-port", "-1"}},
+		{"vm", gateway.LoopbackAddr, []string{"env", gatewayVariable + "=vm:" + socket + "?mtu=" + mtu, os.Args[0]}},
+		{"gvproxy", "192.168.127.254", []string{gvproxy, "--listen-qemu", "unix://" + socket, "--ssh-port", "-1", "--mtu", mtu}},
 	}
 	for _, direction := range []string{"out", "in"} {
 		b.Run(direction, func(b *testing.B) {
@@ -106,7 +109,7 @@ func transfer(b *testing.B, machine *netlab.Namespace, socket, loopback string, 
 	testenv.WaitUntil(b, "the gateway listens", func() bool {
 		var err error
 		guest, err = ringtail.Open(ringtail.Config{
-			HAL: "vm:" + socket + "?connect", Addrs: []netip.Prefix{guestAddr}, Gateways: []netip.Addr{routerAddr.Addr()}, NoAddressCheck: true,
+			HAL: "vm:" + socket + "?connect&mtu=" + mtu, Addrs: []netip.Prefix{guestAddr}, Gateways: []netip.Addr{routerAddr.Addr()}, NoAddressCheck: true,
 		})
 		return err == nil
 	})

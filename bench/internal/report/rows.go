@@ -33,13 +33,13 @@ const (
 	dpdkSpinning  = "ours-dpdk-server-spin"
 	dpdkGVisor    = "ours-dpdk-gvisor"
 	dpdkGVisorNet = "ours-dpdk-gvisor-net"
-	lwIP          = "lwip-dpdk"
 	bareDPDK      = "bare-dpdk"
 	dpdkKeyValue  = "ours-dpdk-key-value"
 	dpdkFastHTTP  = "ours-dpdk-fast-http"
 	dpdkBalancer  = "ours-dpdk-load-balancer"
 
 	// The repository lacks these peers. Their rows are measured only if --server supplies them.
+	lwIP        = "lwip"
 	fStack      = "f-stack"
 	fStackRedis = "f-stack-redis"
 	fStackNginx = "f-stack-nginx"
@@ -71,7 +71,7 @@ var opponents = map[string]string{
 	dpdkServer:    "default settings",
 	dpdkGVisor:    "`--tcp gvisor`",
 	dpdkGVisorNet: "`--tcp gvisor`",
-	lwIP:          "Debian's lwIP",
+	lwIP:          "lwIP",
 	bareDPDK:      "no stack",
 	fStack:        "F-Stack",
 	fStackRedis:   "F-Stack's Redis",
