@@ -126,17 +126,20 @@ func (c *chart) row(work string, r Ratio) {
 	class, left, right, y := "win", c.x(1), c.x(r.Median), c.y-lineHeight/2
 	if r.Median < 1 {
 		class, left, right = "loss", right, left
-		c.text(left-gap, y, "right", factor(1/r.Median)+" slower")
+		c.text(left-gap, y, "right", comparison(1/r.Median, "slower"))
 	} else {
-		c.text(right+gap, y, "", factor(r.Median)+" faster")
+		c.text(right+gap, y, "", comparison(r.Median, "faster"))
 	}
 	fmt.Fprintf(&c.body, "<rect x=\"%d\" y=\"%d\" width=\"%d\" height=\"20\" class=%q/>\n", left, y-15, right-left, class)
 }
 
-// factor formats a factor as 1.7× or 8×.
-func factor(f float64) string {
-	if f < 5 {
-		return fmt.Sprintf("%.1f×", f)
+// comparison words a factor of at least 1, as in "1.7× faster" or "8× slower".
+func comparison(factor float64, adjective string) string {
+	switch {
+	case factor < 1.05:
+		return "level"
+	case factor < 5:
+		return fmt.Sprintf("%.1f× %s", factor, adjective)
 	}
-	return fmt.Sprintf("%.0f×", f)
+	return fmt.Sprintf("%.0f× %s", factor, adjective)
 }
