@@ -153,3 +153,17 @@ func TestClosedConnectionYieldsMemory(t *testing.T) {
 		}
 	}
 }
+
+// Only the first ACK of a retransmission tells which transmission has arrived (RFC 3522, section 3.2).
+func TestLaterEchoUndoesNoRecovery(t *testing.T) {
+	c := newPeered(t, 1460)
+	c.send(3, 1448)
+	c.now = c.Deadline()
+	c.tick(c.now)
+	c.send(1, 0)
+	c.receive(&Segment{Ack: 1448, Flags: ACK, Window: 1000, HasTimestamps: true, TSEcr: c.timestamp(c.now)}, 0, c.now)
+	c.ack(2 * 1448)
+	if c.totals.Timeouts != 1 || c.totals.Undone != 0 {
+		t.Errorf("%d of %d timeouts were undone, want 0 of 1", c.totals.Undone, c.totals.Timeouts)
+	}
+}
