@@ -124,3 +124,41 @@ func TestStalledConnectionIsNotItsOwnVictim(t *testing.T) {
 		t.Error("the connection has made room with its own memory")
 	}
 }
+
+// A request that stayed in its queue would hold up all later ones.
+func TestRequestThatGrowsWaitsNoLonger(t *testing.T) {
+	l := newLoopWithoutHost()
+	c := newFinisher(l, 1<<20)
+	l.memory.used[responses] = testShare
+	if c.growInput() || !l.admission.isWaiting(c) {
+		t.Fatal("the request must wait while no memory is free")
+	}
+	l.memory.used[responses] = 0
+	if !c.growInput() || l.admission.isWaiting(c) {
+		t.Error("the request still waits")
+	}
+}
+
+// Begun work may exceed the limit, which must not close a client whose response has its memory already.
+func TestWriteThatNeedsNoMemoryPassesAboveTheLimit(t *testing.T) {
+	c := newTestLoop(t).addTestConn()
+	c.addOutput([]byte("a"))
+	c.loop.memory.used[responses] += c.loop.memory.limit
+	if !c.addOutput([]byte("b")) {
+		t.Errorf("the write has failed: %v", c.failure())
+	}
+}
+
+// With more bytes, a handshake that waits for its turn would need the memory of a medium request.
+func TestWaitingHandshakeReadsOnlyAShortRequest(t *testing.T) {
+	for size, want := range map[int]bool{shortBytes - 1: true, shortBytes: false} {
+		l := newTestLoop(t)
+		l.handshakes.free = 0
+		c := l.addTestConn()
+		c.phase = handshaking
+		c.handle(popped(string(make([]byte, size))))
+		if c.rx.isPopping != want {
+			t.Errorf("after %d bytes, the connection pops: %v", size, c.rx.isPopping)
+		}
+	}
+}
