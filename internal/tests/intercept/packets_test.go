@@ -40,6 +40,8 @@ func (w wire) send(packets ...[]byte) {
 
 const protoTCP, protoUDP, protoICMP4, protoICMP6, protoFragment = 6, 17, 1, 58, 44
 
+const moreFragments = 1 << 13
+
 var be = binary.BigEndian
 
 func (f family) protoICMP() byte {
@@ -100,8 +102,19 @@ func syn(from, to netip.AddrPort) []byte {
 
 // fragments splits a message of more than 8 bytes after its first 8.
 func fragments(from, to netip.Addr, proto byte, m []byte) [][]byte {
-	const more = 1 << 13
-	return [][]byte{ipPacket(from, to, proto, more, m[:8]), ipPacket(from, to, proto, 1, m[8:])}
+	return [][]byte{ipPacket(from, to, proto, moreFragments, m[:8]), ipPacket(from, to, proto, 1, m[8:])}
+}
+
+// fragmentsOf splits a message into fragments of size bytes, which is a multiple of 8.
+func fragmentsOf(size int, from, to netip.Addr, proto byte, m []byte) (packets [][]byte) {
+	for at := 0; at < len(m); at += size {
+		field := uint16(at / 8)
+		if at+size < len(m) {
+			field |= moreFragments
+		}
+		packets = append(packets, ipPacket(from, to, proto, field, m[at:min(at+size, len(m))]))
+	}
+	return packets
 }
 
 // A malformed packet makes no request and reaches no socket, whether it arrives whole or in fragments.
@@ -174,6 +187,31 @@ func TestTrailerIsCut(t *testing.T) {
 				expect(t, session, []byte("data"), f.far(0))
 			}
 		})
+	}
+}
+
+// A datagram or a ping in tiny fragments occupies more memory than a request may hold.
+func TestPacketTooLargeToHoldOpensNoRequest(t *testing.T) {
+	for _, f := range families {
+		for network, proto := range map[string]byte{f.udp: protoUDP, f.icmp: f.protoICMP()} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWire(t)
+				in := must(w.proxy.Intercept(network, bySource))
+				send := func(size int) {
+					m := message(netip.AddrPortFrom(f.client, 5), f.far(0), proto, echo(f.request, 1, size))
+					w.send(fragmentsOf(48, f.client, f.remote, proto, m)...)
+				}
+				send(65000)
+				expectNoRequest(t, in)
+				if n := w.host.Stats().Interfaces[0].Drops["rx-intercept-backlog"]; n != 1 {
+					t.Errorf("%s: %d drops are counted, want 1", network, n)
+				}
+				send(1000)
+				if got, _, err := read(accept(in)); !bytes.HasSuffix(got, pattern(1000)) {
+					t.Errorf("%s: the next packet reads as %d bytes, %v", network, len(got), err)
+				}
+			})
+		}
 	}
 }
 
