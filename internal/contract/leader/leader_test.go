@@ -194,6 +194,25 @@ func TestPollerLeadsAtOnceForParkedGoroutines(t *testing.T) {
 	}
 }
 
+// In virtual time the role is never left open, because a test would see its packets come late.
+func TestPollerKeepsLeadingForParkedGoroutines(t *testing.T) {
+	for _, open := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			g, d := newPolledGroup(t, open)
+			receive := func() { // as a goroutine does that finds its packet, and so never waits
+				g.Touch()
+				d.Wake()
+				synctest.Wait()
+			}
+			receive()
+			defer park(g)()
+			if receive(); leads(g, &g.poller) == open {
+				t.Errorf("open: %v: the poller leads: %v", open, open)
+			}
+		})
+	}
+}
+
 // While a waiter leads, a summoned poller would only split the packets that the waiter gathers.
 func TestParkingLeavesThePollerAloneWhileAWaiterLeads(t *testing.T) {
 	g := New(Config{})
