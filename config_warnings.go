@@ -108,7 +108,7 @@ func (c *Config) warnOfIgnoredSleep(dev hal.Device) {
 
 // warnOfInput reports what FromEnv and the flags have skipped, and the settings that are probably mistakes.
 func (c *Config) warnOfInput() {
-	for _, warning := range []string{c.unusedVariables, c.hostsSkipped, c.pcapWarning(), c.namesWarning()} {
+	for _, warning := range append([]string{c.unusedVariables, c.pcapWarning(), c.namesWarning()}, c.hostsSkipped...) {
 		if warning != "" {
 			c.warn(warning)
 		}

@@ -1,8 +1,14 @@
 package main
 
 import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 )
 
 func TestUnusedVariables(t *testing.T) {
@@ -30,5 +36,38 @@ func TestSpellingsOfOwnFlags(t *testing.T) {
 		if !strings.Contains(got.err, "--hal is missing") && !strings.Contains(got.err, "give either a command") {
 			t.Errorf("%s with %v: %q", line, env, got.err)
 		}
+	}
+}
+
+// Every item of a list counts, or the file is refused. Each file has a mistake, which shows what was read.
+func TestListsInConfigFile(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "ringtail.json")
+	for keys, want := range map[string]string{
+		`"faults": ["drop=200%", "delay=1ms"]`: "drop=200%",
+		`"faults": ["drop=1%", "drop=2%"]`:     "drop is given twice",
+		`"socks-user": ["me", "you:secret"]`:   "want user:password",
+		`"mtu": [1400, 1300]`:                  `the key "mtu" takes one value, but its list has 2`,
+		`"mtu": [21, 21]`:                      "MTU 21",
+		`"count": [1, 2], "mtu": [21]`:         "MTU 21", // count is another command's
+	} {
+		text := `{"hal": "loopback:lists", "addr": "10.0.0.1/24", "socks": 0, "name": "lists", ` + keys + "}"
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel() // a proxy that starts after all stops at once
+		if got := runWith(ctx, "", nil, "proxy", "--config", file); got.code != 2 || !strings.Contains(got.err, want) {
+			t.Errorf("%s: got %+v, want %q", keys, got, want)
+		}
+	}
+}
+
+func TestHelpNamesTheRepeatableFlags(t *testing.T) {
+	for _, c := range newRoot(console{}).Commands() {
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			if strings.Contains(f.Usage, "repeatable") != slices.Contains(repeatableFlags, f.Name) {
+				t.Errorf("%s --%s: its help and repeatableFlags disagree", c.Name(), f.Name)
+			}
+		})
 	}
 }

@@ -20,7 +20,7 @@ import (
 type proxyRun struct {
 	con                     console
 	forward, publish, socks []string
-	user                    string
+	users                   []string
 	cfg                     proxy.Config
 	drain, report           time.Duration
 	asJSON                  bool
@@ -106,7 +106,7 @@ listener. Its "event" is "ready", "report" (at the interval of --report) or "end
 	fs.StringSliceVarP(&p.forward, "forward", "L", nil, "forward a port of the kernel to the host's network; `route` is [udp/]LISTEN=TARGET; repeatable")
 	fs.StringSliceVarP(&p.publish, "publish", "p", nil, "forward a port of the host to the kernel's network; `route` is [udp/]LISTEN=TARGET; repeatable")
 	fs.StringSliceVarP(&p.socks, "socks", "D", nil, "serve SOCKS 5 on this `address`, or on this port of 127.0.0.1; repeatable")
-	fs.StringVar(&p.user, "socks-user", "", "require this `user:password` from SOCKS clients, who send it unencrypted; prefer setting "+ringtail.EnvName("socks-user"))
+	fs.StringArrayVar(&p.users, "socks-user", nil, "require this `user:password` from SOCKS clients, who send it unencrypted; prefer setting "+ringtail.EnvName("socks-user")+"; repeatable")
 	fs.BoolVar(&p.cfg.Public, "public", false, "allow --forward and --socks to listen on addresses that other machines can reach")
 	fs.IntVar(&p.cfg.MaxFlows, "max-flows", 1024, "serve at most `N` connections and UDP sessions at a time, over all ports")
 	fs.Var((*secondsFlag)(&p.cfg.Idle), "udp-idle", "idle timeout of a UDP session, in `seconds` or as a duration such as 5m")
@@ -131,9 +131,10 @@ func (p *proxyRun) parse(host *hostFlags) (err error) {
 		}
 		p.cfg.Socks = append(p.cfg.Socks, address)
 	}
-	if p.user != "" {
-		var ok bool
-		if p.cfg.User, p.cfg.Password, ok = strings.Cut(p.user, ":"); !ok || p.cfg.User == "" {
+	for _, text := range p.users {
+		if name, password, ok := strings.Cut(text, ":"); ok && name != "" {
+			p.cfg.Users = append(p.cfg.Users, proxy.User{Name: name, Password: password})
+		} else if text != "" {
 			return errors.New("--socks-user: want user:password")
 		}
 	}

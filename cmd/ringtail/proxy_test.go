@@ -59,7 +59,7 @@ func TestProxy(t *testing.T) {
 	t.Run("run", func(t *testing.T) {
 		var at []proxy.Stats
 		at, out = startProxy(t, "--hal", wire, "--addr", "10.0.0.2/24", "--forward", "0=10.0.0.1:80,udp/0=10.0.0.1:7",
-			"--publish", fmt.Sprint("8080:", ln.Addr().(*net.TCPAddr).Port), "--socks", "0", "--socks-user", "me:secret", "--report", "0.001", "--udp-idle", "600")
+			"--publish", fmt.Sprint("8080:", ln.Addr().(*net.TCPAddr).Port), "--socks", "0", "--socks-user", "me:secret", "--socks-user", "you:a,b", "--report", "0.001", "--udp-idle", "600")
 		get := func(tr *http.Transport, url string) string {
 			t.Helper()
 			defer tr.CloseIdleConnections()

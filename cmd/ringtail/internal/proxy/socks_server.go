@@ -35,7 +35,7 @@ func (p *Proxy) serveSocks(s *stream) error {
 // negotiate reads the greeting, the user if one is required, and the request of a client.
 func (s *stream) negotiate() (command byte, to destination, err error) {
 	cfg, method := &s.p.cfg, byte(methodNone)
-	if cfg.User != "" {
+	if len(cfg.Users) > 0 {
 		method = methodUser
 	}
 	offered, err := readGreeting(s.client, method)
@@ -62,6 +62,9 @@ func (s *stream) negotiate() (command byte, to destination, err error) {
 	return command, to, err
 }
 
+// A User is what a SOCKS client logs in with (RFC 1929). The client sends both fields unencrypted.
+type User struct{ Name, Password string }
+
 var errUnauthorized = errors.New("socks: authentication failed")
 
 // A repliedError is an error that the client has got as a reply. Its connection is closed
@@ -75,7 +78,10 @@ func (s *stream) authenticate() error {
 	if err != nil {
 		return err
 	}
-	right := subtle.ConstantTimeCompare(user, []byte(s.p.cfg.User)) & subtle.ConstantTimeCompare(password, []byte(s.p.cfg.Password))
+	right := 0
+	for _, u := range s.p.cfg.Users {
+		right |= subtle.ConstantTimeCompare(user, []byte(u.Name)) & subtle.ConstantTimeCompare(password, []byte(u.Password))
+	}
 	_, err = s.client.Write([]byte{userVersion, byte(1 - right)})
 	if right == 0 {
 		return repliedError{errUnauthorized}

@@ -50,8 +50,11 @@ func TestSocksDialogues(t *testing.T) {
 		{"half a request", "", hello + echo[:7], "\x05\x00"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			name, password, _ := strings.Cut(test.user, ":")
-			p := b.start(Config{Socks: []string{"127.0.0.1:0"}, User: name, Password: password})
+			cfg := Config{Socks: []string{"127.0.0.1:0"}}
+			if name, password, ok := strings.Cut(test.user, ":"); ok {
+				cfg.Users = []User{{name, password}, {"you", "other"}}
+			}
+			p := b.start(cfg)
 			c := b.dial(Kernel, "tcp", at(p, 0))
 			io.WriteString(c, test.say)
 			c.(*net.TCPConn).CloseWrite()
@@ -95,7 +98,7 @@ func TestSocksConnect(t *testing.T) {
 	for _, user := range []*url.Userinfo{nil, url.UserPassword("me", "secret")} {
 		cfg := Config{Socks: []string{"127.0.0.1:0"}}
 		if user != nil {
-			cfg.User, cfg.Password = "me", "secret"
+			cfg.Users = []User{{"you", "other"}, {"me", "secret"}}
 		}
 		proxy := &url.URL{Scheme: "socks5h", User: user, Host: at(b.start(cfg), 0)}
 		tr := &http.Transport{Proxy: http.ProxyURL(proxy)}
