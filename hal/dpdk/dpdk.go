@@ -52,7 +52,7 @@ type Config struct {
 	Mbufs int
 
 	// Room is how many bytes of a packet a buffer holds. Longer packets are chains, if the port
-	// supports them. 0: a packet of the MTU, at least 2048.
+	// supports them. 0: a packet of the MTU, at least 2048, and on a NIC a multiple of 1024.
 	Room int
 
 	// Wait is how arrivals are noticed. "poll", or empty: by a descriptor if the port has one

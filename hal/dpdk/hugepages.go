@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ringtail-net/ringtail/hal"
 )
 
 // enoughHuge is how many bytes of hugepages must be free for huge=auto to use them, or more if
@@ -82,7 +84,16 @@ func (p plan) memory() int {
 		return p.buffers() * os.Getpagesize()
 	}
 	const around = headroom + 256 // struct rte_mbuf, and what the pool needs
-	return p.buffers() * (max(p.Room, leastRoom, p.MTU) + around)
+	return p.buffers() * (max(p.Room, p.wholeRoom(p.MTU)) + around)
+}
+
+// wholeRoom returns the size of a buffer that holds any packet of an MTU, except a GSO packet.
+func (p plan) wholeRoom(mtu int) int {
+	packet := hal.EthernetHeaderLen + mtu
+	if p.isNIC {
+		return max(leastRoom, (packet+nicSlack+nicRoomUnit-1)/nicRoomUnit*nicRoomUnit)
+	}
+	return max(leastRoom, packet+slack)
 }
 
 // buffers returns the number of buffers of a port.

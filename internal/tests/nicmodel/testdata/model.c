@@ -55,6 +55,9 @@ static struct {
 	int needs_key;        /* it has no RSS until it gets a key */
 	int other_name;       /* its port does not have the name of its device */
 	int kernel_mtu;       /* it shares its MTU with the interface "wire", which has this one */
+	int second_ring;      /* if it may receive chains, it fills a second ring of four times the size */
+	int room_unit;        /* it rounds a buffer down to a multiple of this, and cuts longer packets */
+	int needs_chains;     /* it must be asked for chains, because its buffers are too small */
 	int vlan;             /* the switch's port is tagged with this VLAN, which the NIC filters */
 } rule;
 
@@ -88,6 +91,9 @@ static void read_rules(void)
 	READ(needs_key);
 	READ(other_name);
 	READ(kernel_mtu);
+	READ(second_ring);
+	READ(room_unit);
+	READ(needs_chains);
 	READ(vlan);
 }
 
@@ -166,7 +172,7 @@ int rte_eth_dev_info_get(uint16_t port, struct rte_eth_dev_info *info)
 
 	info->dev_flags = &flags;
 	info->if_index = rule.kernel_mtu ? if_nametoindex("wire") : 0;
-	info->rx_offload_capa = RTE_ETH_RX_OFFLOAD_VLAN_FILTER;
+	info->rx_offload_capa = RTE_ETH_RX_OFFLOAD_VLAN_FILTER | RTE_ETH_RX_OFFLOAD_SCATTER;
 	info->driver_name = getenv("MODEL_DRIVER");
 	info->max_rx_queues = rule.queues ?: info->max_rx_queues;
 	info->tx_offload_capa = RTE_ETH_TX_OFFLOAD_IPV4_CKSUM | RTE_ETH_TX_OFFLOAD_TCP_CKSUM | RTE_ETH_TX_OFFLOAD_UDP_CKSUM |
@@ -200,6 +206,13 @@ int rte_eth_rx_queue_setup(uint16_t port, uint16_t queue, uint16_t n, unsigned n
 		errx(1, "model: a ring of %d packets overflows", n);
 	if (rule.shares_buffer && !c->rx_drop_en)
 		errx(1, "model: a late core would block all queues");
+	int chains = !!(c->offloads & RTE_ETH_RX_OFFLOAD_SCATTER);
+
+	if (rule.needs_chains && !chains)
+		return -EINVAL;
+	for (int i = 0; rule.second_ring && chains && i < 4 * n; i++)
+		if (!rte_pktmbuf_alloc(p))
+			return -ENOMEM;
 	pool = p;
 	for (int i = 0; i < n; i++) /* a receive ring always holds buffers */
 		rx_ring[rx_ring_n++] = rte_pktmbuf_alloc(pool);
@@ -226,6 +239,8 @@ int rte_eth_macaddr_get(uint16_t port, struct rte_ether_addr *mac)
 
 int rte_eth_dev_set_mtu(uint16_t port, uint16_t mtu)
 {
+	if (rule.room_unit && RTE_ETHER_HDR_LEN + mtu > RTE_ALIGN_FLOOR(rte_pktmbuf_data_room_size(pool) - RTE_PKTMBUF_HEADROOM, rule.room_unit))
+		errx(1, "model: the buffers would cut the packets of MTU %d", mtu);
 	settings.mtu = mtu;
 	return 0;
 }
