@@ -31,6 +31,10 @@ func TestLinuxClients(t *testing.T) {
 		t.Parallel()
 		testGuideFailsClosed(t, filepath.Dir(binary))
 	})
+	t.Run("networkd", func(t *testing.T) {
+		t.Parallel()
+		testGuideUnderNetworkd(t, filepath.Dir(binary))
+	})
 	for _, flag := range []string{"--tcp=ringtail", "--tcp=gvisor", "--cores=2"} {
 		t.Run(flag, func(t *testing.T) {
 			t.Parallel()
