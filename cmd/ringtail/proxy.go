@@ -67,8 +67,9 @@ address may respond to that port. SOCKS supports neither BIND nor fragmented dat
 --max-flows limits the total number of connections and UDP sessions. Each target may use
 at most half of the slots that the other targets are not using, so an unresponsive target
 cannot block the others. Beyond that share, new connections to the target wait, SOCKS
-requests for it are refused, and datagrams that would start a new session are dropped.
-If there is only one target and no --socks, that target may use all slots.
+requests for it are refused, and a new UDP session can only replace a brief one of its
+port, such as a DNS query. If there is only one target and no --socks, that target may use
+all slots.
 
 Once all listeners are open, proxy prints a line that begins with "ready" to standard
 error. On SIGINT or SIGTERM it stops accepting clients, and waits up to --drain for open

@@ -48,6 +48,24 @@ func TestDatagrams(t *testing.T) {
 	}
 }
 
+// Each query of a resolver comes from a new port. Their share of the places depends on the other targets.
+func TestQueriesGiveWay(t *testing.T) {
+	const places = 16
+	b := newTestNet(t)
+	b.serveEchoes(b.far.Net(), "10.0.0.2:7")
+	p := b.start(Config{MaxFlows: places, Socks: []string{"127.0.0.1:0"}, Forward: []Route{{Network: "udp", Listen: "127.0.0.1:0", Target: "10.0.0.2:7"}}})
+	for range 4 {
+		b.dial(Kernel, "tcp", at(p, 1))
+	}
+	testenv.WaitUntil(t, "the connections have places", func() bool { return p.Stats()[1].Open == 4 })
+	for range 3 * places {
+		ask(t, b.dial(Kernel, "udp", at(p, 0)), "x")
+	}
+	if s := p.Stats()[0]; s.Open > places/2 || s.Failed != 0 || s.Dropped != 0 {
+		t.Errorf("%+v", s)
+	}
+}
+
 // A conversation ends after Config.Idle without a datagram. The next datagram begins a new one.
 func TestIdleConversation(t *testing.T) {
 	b := newTestNet(t)
