@@ -52,7 +52,7 @@ func (s *server) beginQuery(guest netip.Addr) bool {
 	admitted := s.queries.begin(guest)
 	if !admitted {
 		s.queriesFull.warn("gateway: DNS queries were dropped at the limit of pending queries: "+
-			"no setting raises this limit, but a shorter Gateway.Timeout ends slow queries sooner", "guest", guest)
+			"no setting raises this limit; in Go, a shorter Gateway.Timeout ends slow queries sooner", "guest", guest)
 	}
 	return admitted
 }

@@ -24,7 +24,7 @@ func (v writerView) WarnIfBlocked(log *slog.Logger) {
 	defer w.mu.Unlock()
 	w.blocked = time.AfterFunc(time.Hour, sync.OnceFunc(func() {
 		log.Warn("the host moves no packets while the output of its capture blocks: "+
-			"read that output, or open a pipe with wrap.OpenPcap", "waited", blockedAfter)
+			"read that output; in Go, you can also open a pipe with wrap.OpenPcap", "waited", blockedAfter)
 	}))
 	w.blocked.Stop()
 }

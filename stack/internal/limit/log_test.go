@@ -3,6 +3,7 @@ package limit
 import (
 	"log/slog"
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,18 @@ func TestEveryKindHasAMessage(t *testing.T) {
 	for kind, message := range messages {
 		if !strings.Contains(message, "limit") {
 			t.Errorf("kind %d has the message %q", kind, message)
+		}
+	}
+}
+
+// The command prints a message up to inGo, and its user can't change the program.
+func TestRemediesInGoComeLast(t *testing.T) {
+	otherNamesOfAFlag := regexp.MustCompile(`(--[a-z-]+) \(.*?\)`)
+	needsGo := regexp.MustCompile(`\w\.[A-Z]|Set[A-Z]|faster|handlers`)
+	for _, message := range messages {
+		forAll, forGo, _ := strings.Cut(message, inGo)
+		if needsGo.MatchString(otherNamesOfAFlag.ReplaceAllString(forAll, "$1")) || strings.Contains(forGo, ";") {
+			t.Errorf("the command would print a remedy in Go: %q", message)
 		}
 	}
 }
