@@ -1,7 +1,5 @@
 package timers
 
-import "container/heap"
-
 // A queue orders timers by their deadline, and then by the order in which they were armed. It is a
 // heap of linked lists. All timers of a list have the same deadline, and only the first timer of
 // each list is in the heap. Timers with rounded deadlines are therefore armed and stopped in
@@ -43,7 +41,8 @@ func (q *queue) set(t *Timer, when int64, seq uint64) {
 	if last := *tail; last != nil && last.when == when && last.seq < seq {
 		t.prev, last.next = last, t
 	} else {
-		heap.Push(&q.heap, t)
+		q.heap = append(q.heap, heapEntry{})
+		q.heap.place(heapEntry{when, t}, len(q.heap)-1)
 	}
 	*tail = t
 }
@@ -64,11 +63,15 @@ func (q *queue) remove(t *Timer) {
 	case prev != nil:
 		prev.next = next
 	case next != nil:
-		next.index = t.index
-		q.heap[t.index].timer = next
-		heap.Fix(&q.heap, int(t.index)) // another list may have the same deadline
+		q.heap.place(heapEntry{t.when, next}, int(t.index)) // another list may have the same deadline
 	default:
-		heap.Remove(&q.heap, int(t.index))
+		n := len(q.heap) - 1
+		last := q.heap[n]
+		q.heap[n] = heapEntry{}
+		q.heap = q.heap[:n]
+		if last.timer != t {
+			q.heap.place(last, int(t.index))
+		}
 	}
 }
 
@@ -80,6 +83,7 @@ func (q *queue) clear() {
 	q.heap = nil
 }
 
+// A timerHeap is a binary heap. Package container/heap would take three times the instructions.
 type timerHeap []heapEntry
 
 // A heapEntry has a copy of its timer's deadline, which saves a cache miss for each comparison.
@@ -88,23 +92,25 @@ type heapEntry struct {
 	timer *Timer
 }
 
-func (h timerHeap) Len() int { return len(h) }
-func (h timerHeap) Less(i, j int) bool {
-	return h[i].when < h[j].when || (h[i].when == h[j].when && h[i].timer.seq < h[j].timer.seq)
+func (e heapEntry) isBefore(o heapEntry) bool {
+	return e.when < o.when || (e.when == o.when && e.timer.seq < o.timer.seq)
 }
-func (h timerHeap) Swap(i, j int) {
-	h[i], h[j] = h[j], h[i]
-	h[i].timer.index, h[j].timer.index = int32(i), int32(j)
+
+// place replaces the entry at position i by e, and restores the order.
+func (h timerHeap) place(e heapEntry, i int) {
+	for ; i > 0 && e.isBefore(h[(i-1)/2]); i = (i - 1) / 2 {
+		h.put(h[(i-1)/2], i)
+	}
+	for child := 2*i + 1; child < len(h); i, child = child, 2*child+1 {
+		if child+1 < len(h) && h[child+1].isBefore(h[child]) {
+			child++
+		}
+		if e.isBefore(h[child]) {
+			break
+		}
+		h.put(h[child], i)
+	}
+	h.put(e, i)
 }
-func (h *timerHeap) Push(x any) {
-	t := x.(*Timer)
-	t.index = int32(len(*h))
-	*h = append(*h, heapEntry{t.when, t})
-}
-func (h *timerHeap) Pop() any {
-	old := *h
-	t := old[len(old)-1].timer
-	old[len(old)-1] = heapEntry{}
-	*h = old[:len(old)-1]
-	return t
-}
+
+func (h timerHeap) put(e heapEntry, i int) { h[i], e.timer.index = e, int32(i) }
