@@ -22,7 +22,7 @@ import (
 // Proposed fix: Include the first fragment's header in the limit, as upstream does since
 // v0.0.0-20261203234649-79e94b173005, and recompute the checksum.
 func (d *transportDispatcher) checkReassembled(pkt *stack.PacketBuffer) (ok bool) {
-	if pkt.NetworkProtocolNumber != header.IPv4ProtocolNumber {
+	if pkt.NetworkProtocolNumber != header.IPv4ProtocolNumber || (pkt.RXChecksumValidated && pkt.Size() <= math.MaxUint16) {
 		return true
 	}
 	ip := header.IPv4(pkt.NetworkHeader().Slice())

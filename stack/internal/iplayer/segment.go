@@ -13,6 +13,9 @@ import (
 // are rewritten first. A segment that the host has sent to itself needs rewriting only in
 // TIME-WAIT.
 func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.TransportEndpointID) {
+	if d.interceptSegment(pkt, id) {
+		return
+	}
 	var ep *tcp.Endpoint
 	if pkt.RXChecksumValidated && (!d.isLoopback || header.TCP(pkt.TransportHeader().Slice()).Flags().Contains(header.TCPFlagSyn)) {
 		ep = d.endpointOf(pkt, id)
@@ -21,10 +24,9 @@ func (d *transportDispatcher) deliverSegment(pkt *stack.PacketBuffer, id stack.T
 		if c := correctTimeWait(ep, pkt); c != nil {
 			pkt = c
 			defer c.DecRef()
+		} else if d.interceptSegment(pkt, id) { // a SYN may have ended the connection
+			return
 		}
-	}
-	if d.interceptTransit(header.TCPProtocolNumber, pkt) {
-		return
 	}
 	if c := d.correctCookie(pkt, id); c != nil {
 		pkt = c
