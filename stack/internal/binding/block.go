@@ -19,8 +19,8 @@ import (
 // 64 cores a dial seldom waits for another.
 const blockPorts = 256
 
-// A block has the connections on Ringtail's TCP from consecutive local ports, except those of
-// listeners.
+// A block has the connections on Ringtail's TCP from consecutive local ports, except those that
+// peers have opened.
 type block struct {
 	mu        sync.Mutex                  // only the PortManager's lock is taken while it is held
 	conns     map[bridge.FlowKey]portBits // by the key with the first of 64 local ports
