@@ -29,8 +29,8 @@ func TestHandshakeWaitsForAccept(t *testing.T) {
 	o.Accept()
 	o.Accept() // does nothing
 	r.run()
-	if l.Collect(); o.ep == nil || o.session != nil || r.counted() != 0 {
-		t.Fatalf("the owner has endpoint %v, session %v and error %v, and %d requests still count", o.ep, o.session, o.err, r.counted())
+	if l.Collect(); o.ep == nil || o.session != nil || r.counted() != 1 || r.peers.Outside.Load() != 0 {
+		t.Fatalf("the owner has endpoint %v, session %v and error %v; %d connections count, and %d requests", o.ep, o.session, o.err, r.counted(), r.peers.Outside.Load())
 	}
 	r.pass(time.Minute) // the timeout is over
 	r.send(client, "ping")
