@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"iter"
 	"net/netip"
 	"sync"
 
@@ -28,16 +27,12 @@ func runOfOne(b []byte, addr netip.AddrPort) run { return run{b, len(b), addr} }
 
 func (r run) hasSeveral() bool { return len(r.data) > r.size }
 
-// datagrams yields at least one datagram, which may be empty.
-func (r run) datagrams() iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
-		for ; r.hasSeveral(); r.data = r.data[r.size:] {
-			if !yield(r.data[:r.size]) {
-				return
-			}
-		}
-		yield(r.data)
-	}
+// cut removes the first datagram, which may be empty, and reports whether another follows. An iterator
+// would cost copyPackets five allocations for each run.
+func (r *run) cut() (first []byte, more bool) {
+	n := min(r.size, len(r.data))
+	first, r.data = r.data[:n], r.data[n:]
+	return first, len(r.data) > 0
 }
 
 // accepts reports whether a datagram of n bytes may be added to the run.
@@ -70,16 +65,13 @@ func passQueued(c *api.PacketConn, r run, f packetFunc) error {
 
 var batches = sync.Pool{New: func() any { return new([maxRun]api.Message) }}
 
-// writeHostRun is packetSocket.writeRun for a socket of a host.
-func writeHostRun(c *api.PacketConn, r run) (n int) {
+func (s hostSocket) writeRun(r run) (n int) {
 	batch := batches.Get().(*[maxRun]api.Message)
 	defer batches.Put(batch)
-	for b := range r.datagrams() {
+	for rest := r; len(rest.data) > 0 && n < maxRun; n++ {
+		b, _ := rest.cut()
 		batch[n] = api.Message{Buffers: append(batch[n].Buffers[:0], b), Addr: r.addr}
-		if n++; n == maxRun {
-			break
-		}
 	}
-	n, _ = c.WriteBatch(batch[:n])
+	n, _ = s.c.WriteBatch(batch[:n])
 	return min(n*r.size, len(r.data))
 }

@@ -48,7 +48,10 @@ func testRunsKeepDatagrams(t *testing.T) {
 	time.Sleep(time.Second)
 	longest := 0
 	readPackets(c, func(r run) error {
-		datagrams := slices.Collect(r.datagrams())
+		datagrams := [][]byte{nil}
+		if len(r.data) > 0 {
+			datagrams = slices.Collect(slices.Chunk(r.data, r.size))
+		}
 		if longest = max(longest, len(datagrams)); len(r.data) > maxRunBytes {
 			t.Errorf("a run has %d bytes", len(r.data))
 		}
@@ -77,7 +80,7 @@ func TestLongRunReachesHostSocket(t *testing.T) {
 		for i := range 2*(maxRun+10) + 1 {
 			sent.data = append(sent.data, byte(i))
 		}
-		source := packetSocket{read: func(f packetFunc) error { return f(sent) }}
+		source := &fakeSocket{runs: []run{sent}}
 		var count, dropped atomic.Uint64
 		must(0, copyPackets(packetSocketOf(from), source, &count, &dropped, refuseNothing))
 		to.SetDeadline(time.Now().Add(time.Second))
@@ -91,6 +94,50 @@ func TestLongRunReachesHostSocket(t *testing.T) {
 			t.Errorf("%d of %d bytes are counted, and a further read returns %v", count.Load(), len(sent.data), err)
 		}
 	})
+}
+
+// A fakeSocket reads some runs, and notes the lengths of the datagrams that it writes.
+type fakeSocket struct {
+	runs    []run
+	written []int
+}
+
+func (s *fakeSocket) read(f packetFunc) error {
+	for _, r := range s.runs {
+		must(0, f(r))
+	}
+	return nil
+}
+
+func (*fakeSocket) writeRun(run) int { return 0 }
+
+func (s *fakeSocket) write(b []byte, _ netip.AddrPort) error {
+	s.written = append(s.written, len(b))
+	return nil
+}
+
+func TestRunsAreCutIntoTheirDatagrams(t *testing.T) {
+	var count, dropped atomic.Uint64
+	to, s := netip.MustParseAddrPort("127.0.0.1:9"), new(fakeSocket)
+	for _, r := range [][2]int{{0, 0}, {1, 1}, {6, 3}, {7, 3}, {2, 3}} {
+		s.runs = append(s.runs, run{make([]byte, r[0]), r[1], to})
+	}
+	must(0, copyPackets(s, s, &count, &dropped, refuseNothing))
+	if want := []int{0, 1, 3, 3, 3, 3, 1, 2}; !slices.Equal(s.written, want) {
+		t.Errorf("the datagrams have the lengths %v, want %v", s.written, want)
+	}
+}
+
+func TestDatagramsToTheMachineAllocateNothing(t *testing.T) {
+	c := must(net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)}))
+	defer c.Close()
+	var count, dropped atomic.Uint64
+	target, r := machineTarget(c, refuseNothing), runOfOne([]byte("?"), c.LocalAddr().(*net.UDPAddr).AddrPort())
+	source := &fakeSocket{runs: slices.Repeat([]run{r}, 100)}
+	allocs := testing.AllocsPerRun(1, func() { copyPackets(target, source, &count, &dropped, refuseNothing) })
+	if allocs > 10 || count.Load() != 200 {
+		t.Errorf("100 datagrams take %v allocations, and two runs send %d", allocs, count.Load())
+	}
 }
 
 func TestRunsOnTheMachinesSockets(t *testing.T) {
