@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/hal/offload"
 )
 
 // parcels are the parcels that a transmit queue holds. A frame refers to its parcel by
@@ -80,7 +81,7 @@ func (k *parcels) Pieces(f *hal.Frame) [][]byte {
 	}
 	pieces := k.pieces[:0]
 	if k.header > 0 {
-		putVirtio(h.header, f.Meta, h.parcel.Len())
+		offload.PutVirtio(h.header, f.Meta)
 		pieces = append(pieces, h.header)
 	}
 	return h.parcel.Pieces(pieces)

@@ -1,7 +1,6 @@
 package devqueue
 
 import (
-	"encoding/binary"
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/hal/offload"
 )
@@ -162,19 +161,7 @@ func (q *TxQueue) Bytes(f *hal.Frame) []byte {
 	}
 	buf = buf[at-q.header : at+len(f.Data)]
 	if q.header > 0 {
-		putVirtio(buf[:q.header], f.Meta, len(f.Data))
+		offload.PutVirtio(buf[:q.header], f.Meta)
 	}
 	return buf
-}
-
-// putVirtio writes the virtio-net header of a packet of size bytes.
-//
-// It sets hdr_len even without GSO. Of a packet above a page, Linux keeps only that many bytes where
-// tc programs and drivers read the headers in place (packet_snd, tun_get_user).
-func putVirtio(header []byte, m hal.Meta, size int) {
-	offload.PutVirtio(header, m)
-	if m.GSO == hal.GSONone {
-		const hdrLen = 2 // VIRTIO 1.2, section 5.1.6
-		binary.LittleEndian.PutUint16(header[hdrLen:], uint16(min(size, hal.Contiguous)))
-	}
 }
