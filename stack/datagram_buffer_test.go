@@ -46,7 +46,7 @@ func TestWriteBufferLimitsWaitingDatagrams(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		buffer int
-		ttl    bool // gVisor's endpoint sends the datagrams
+		slow   bool // gVisor's endpoint sends the datagrams
 		batch  int  // 0: the net API's WriteTo
 		to     string
 		most   int // bytes
@@ -55,7 +55,7 @@ func TestWriteBufferLimitsWaitingDatagrams(t *testing.T) {
 		{name: "large buffer", buffer: 8 << 20, to: "10.0.0.2:7", most: 96 << 10},
 		{name: "small buffer", buffer: 8 << 10, to: "10.0.0.2:7", most: 9 << 10},
 		{name: "IPv6", buffer: 8 << 10, to: "[fd00::2]:7", most: 9 << 10},
-		{name: "gVisor", buffer: 8 << 10, ttl: true, to: "10.0.0.2:7", most: 9 << 10},
+		{name: "gVisor", buffer: 8 << 10, slow: true, to: "10.0.0.2:7", most: 9 << 10},
 		{name: "ops", buffer: 8 << 10, batch: 1, to: "10.0.0.2:7", most: 9 << 10},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -78,8 +78,8 @@ func TestWriteBufferLimitsWaitingDatagrams(t *testing.T) {
 				if test.buffer != 0 {
 					ok(t, a, api.Request{Kind: api.KindOption, Sock: s, Opt: api.WriteBuffer(test.buffer)})
 				}
-				if test.ttl {
-					ok(t, a, api.Request{Kind: api.KindOption, Sock: s, Opt: api.TTL(9)})
+				if test.slow {
+					leaveFastPath(t, a, s)
 				}
 
 				dev.refuses.Store(true)

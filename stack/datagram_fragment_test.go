@@ -52,7 +52,7 @@ func TestFragmentsBelongTogether(t *testing.T) {
 					break
 				}
 			}
-			whole := size <= 1472
+			whole := size <= 1472 || network == api.ICMP4 && size <= 1480 // ICMP's header is part of the write
 			if df := flags&dontFragment != 0; df != whole {
 				t.Errorf("%v, %d bytes: don't fragment: %v", network, size, df)
 			}

@@ -292,7 +292,7 @@ func TestJoinedDatagramsEqualSingleOnes(t *testing.T) {
 func writeRandomDatagrams(t *testing.T, seed uint64, defers bool) *sender {
 	s, rng := newSender(t, loopback.Config{}, defers), rand.New(rand.NewPCG(seed, 0))
 	socks := []api.Socket{s.sock, listen(t, s.h, api.UDP, "[::]:98"), listen(t, s.h, api.UDP, "[::]:97")}
-	ok(t, s.h, api.Request{Kind: api.KindOption, Sock: socks[2], Opt: api.TTL(9)}) // gVisor sends its datagrams
+	leaveFastPath(t, s.h, socks[2])
 	sock, peer, port, size := s.sock, movable4, uint16(7), 1400
 	for range 60 {
 		var ops []*api.Op

@@ -49,7 +49,12 @@ func hostOf(t *testing.T, interfaces ...stack.Interface) *Host {
 }
 
 func hostOnCores(t *testing.T, cores int, interfaces ...stack.Interface) *Host {
-	lib := api.New(must(stack.New(stack.Config{Cores: cores, Interfaces: interfaces, NoAddressCheck: true})), api.Config{})
+	return hostWith(t, stack.Config{Cores: cores, Interfaces: interfaces})
+}
+
+func hostWith(t *testing.T, config stack.Config) *Host {
+	config.NoAddressCheck = true
+	lib := api.New(must(stack.New(config)), api.Config{})
 	h := hostWithoutDevice()
 	h.Net = func(context.Context) (*api.Net, error) { return lib.Net(), nil }
 	t.Cleanup(func() {

@@ -77,17 +77,17 @@ func (o *options) inherited(name optionName) (value int, ok bool) {
 // intOption returns the value that the program has set, or a property of the socket, or the value
 // that the option has in a new socket of Linux.
 func (s *socket) intOption(name optionName) (value int, ok bool) {
+	switch name {
+	case optionName{unix.SOL_SOCKET, unix.SO_RCVBUF}:
+		return bufferSize[api.ReadBuffer](s, name), true
+	case optionName{unix.SOL_SOCKET, unix.SO_SNDBUF}:
+		return bufferSize[api.WriteBuffer](s, name), true
+	}
 	if value, ok := s.options.inherited(name); ok {
 		return value, true
 	}
 	o, isKnown := lookupOption(name)
 	switch name {
-	case optionName{unix.SOL_SOCKET, unix.SO_RCVBUF}:
-		size, _ := hostOption[api.ReadBuffer](s)
-		return cmp.Or(int(size), o.initial), true
-	case optionName{unix.SOL_SOCKET, unix.SO_SNDBUF}:
-		size, _ := hostOption[api.WriteBuffer](s)
-		return cmp.Or(int(size), o.initial), true
 	case optionName{unix.SOL_TCP, unix.TCP_MAXSEG}:
 		size, _ := hostOption[api.MaxSegment](s)
 		return cmp.Or(int(size), o.initial), true
@@ -111,6 +111,18 @@ func (s *socket) intOption(name optionName) (value int, ok bool) {
 		return choose(familySuffix(s.network) == "6", 1, 0), true
 	}
 	return o.initial, isKnown && o.support != readOnly
+}
+
+// bufferSize returns SO_RCVBUF or SO_SNDBUF. As on Linux, that is twice the size that the socket has
+// accepted, from which quic-go learns whether it has to force the size.
+func bufferSize[T interface {
+	api.Option
+	~int
+}](s *socket, name optionName) int {
+	if size, _ := hostOption[T](s); size != 0 {
+		return 2 * min(int(size), math.MaxInt32/2)
+	}
+	return describe(name).initial
 }
 
 func choose(condition bool, yes, no int) int {

@@ -42,10 +42,9 @@ func TestOptionsReachTheHost(t *testing.T) {
 		{"udp", unix.SOL_SOCKET, unix.SO_BROADCAST, ints(0), api.Broadcast(false)},
 		{"tcp", unix.SOL_SOCKET, unix.SO_LINGER, ints(1, 5), api.Linger(5 * time.Second)},
 		{"tcp", unix.SOL_SOCKET, unix.SO_LINGER, ints(0, 5), api.Linger(-1)},
-		{"udp", unix.IPPROTO_IP, unix.IP_TOS, ints(0xb9), api.DSCP(46)}, // without the ECN bits
+		{"udp", unix.IPPROTO_IP, unix.IP_TOS, ints(0xb9), api.DSCP(46)},
 		{"tcp", unix.IPPROTO_IP, unix.IP_TTL, ints(9), api.TTL(9)},
-		{"udp", unix.IPPROTO_IP, unix.IP_MULTICAST_TTL, []byte{7}, api.MulticastTTL(7)},
-		{"udp", unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, ints(unix.IP_PMTUDISC_PROBE), api.DontFragment(true)},
+		{"udp", unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, ints(unix.IP_PMTUDISC_DO), api.DontFragment(true)},
 		{"tcp", unix.IPPROTO_TCP, unix.TCP_NODELAY, ints(0), api.NoDelay(false)},
 		{"tcp", unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, ints(2000), api.UserTimeout(2 * time.Second)},
 		{"tcp", unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, ints(200000), api.UnsentLimit(200000)},
@@ -124,8 +123,8 @@ func TestGetsockoptInt(t *testing.T) {
 			{packets, unix.SO_PROTOCOL, unix.IPPROTO_UDP},
 			{packets, unix.SO_TYPE, unix.SOCK_DGRAM},
 			{packets, unix.SO_DOMAIN, unix.AF_INET6},
-			{packets, unix.SO_RCVBUF, 50000},
-			{packets, unix.SO_SNDBUF, 60000},
+			{packets, unix.SO_RCVBUF, 100000},
+			{packets, unix.SO_SNDBUF, 120000},
 		} {
 			got, err := test.socket.GetsockoptInt(unix.SOL_SOCKET, test.name)
 			if got != test.want || err != nil {

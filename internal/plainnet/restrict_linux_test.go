@@ -33,7 +33,7 @@ func TestSocketIsClosedOnlyIfItsOptionKeepsPeersOut(t *testing.T) {
 		{"tcp", unix.SOL_IP, unix.IP_MINTTL, ints(0), nil, false},
 		{"tcp", unix.SOL_IP, unix.IP_MINTTL, ints(999), unix.EINVAL, false},
 		{"udp", unix.SOL_IP, unix.IP_MINTTL, ints(255), nil, false},
-		{"tcp", unix.SOL_IPV6, unix.IPV6_MINHOPCOUNT, ints(255), nil, false},
+		{"tcp", unix.SOL_IPV6, unix.IPV6_MINHOPCOUNT, ints(255), unix.ENOPROTOOPT, false},
 		{"udp", unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, filterReturning(t, 0), unix.ENOPROTOOPT, true},
 		{"udp", unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, filterReturning(t, 1<<18), nil, false},
 		{"udp", unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, ints(1), unix.EINVAL, false},

@@ -41,7 +41,7 @@ func newRecordedReads(t *testing.T, local, peer string) (*recordedReads, []byte)
 
 	sender := newWrappedStack(t, peer, local)
 	c := RouteCache{Stack: sender.st, Bridge: func(tcpip.NICID) *Bridge { return sender.bridge }}
-	c.Send(&RouteKey{Remote: netip.MustParseAddr(local)}, 98, 7, 0, [][]byte{[]byte("abc")}, 3)
+	c.Send(&RouteKey{Remote: netip.MustParseAddr(local)}, 98, 7, IPFields{}, [][]byte{[]byte("abc")}, 3)
 	frame := sender.frames()[0]
 	copy(frame, r.bridge.LinkAddress())
 	return r, frame
