@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
@@ -23,14 +24,7 @@ func compileAhead(ctx context.Context, con console, goCommand *exec.Cmd) error {
 	if !con.terminal {
 		return nil
 	}
-	packages, total := 0, 0
-	forEachToolCall(ctx, goCommand, "-n", func(tool string) {
-		total++
-		if tool == "compile" {
-			packages++
-		}
-	})
-	if packages >= manyPackages {
+	if packages, total := countToolCalls(ctx, goCommand); packages >= manyPackages {
 		p, done := newProgress(con), 0
 		defer p.end()
 		forEachToolCall(ctx, goCommand, "-x", func(string) {
@@ -39,6 +33,30 @@ func compileAhead(ctx context.Context, con console, goCommand *exec.Cmd) error {
 		})
 	}
 	return ctx.Err()
+}
+
+// compileTestsAhead is compileAhead for go test, but off a terminal it announces a long compilation.
+// A timer can't do that, as it does for a build, because go test may replace this process.
+func compileTestsAhead(ctx context.Context, con console, goTest *exec.Cmd) error {
+	if con.terminal {
+		return compileAhead(ctx, con, goTest)
+	}
+	if packages, _ := countToolCalls(ctx, goTest); packages >= manyPackages {
+		fmt.Fprintf(con.err, "ringtail: compiling %d packages for the simulator, which can take minutes\n", packages)
+	}
+	return ctx.Err()
+}
+
+// countToolCalls returns how many packages a go command would compile, and how many tools it would
+// call to compile or analyse them.
+func countToolCalls(ctx context.Context, goCommand *exec.Cmd) (packages, total int) {
+	forEachToolCall(ctx, goCommand, "-n", func(tool string) {
+		total++
+		if tool == "compile" {
+			packages++
+		}
+	})
+	return packages, total
 }
 
 // forEachToolCall runs the compiling part of a go command with the flag -n or -x, and calls f with

@@ -52,12 +52,22 @@ func TestLongCompilationShowsProgress(t *testing.T) {
 	if got := shown(false); got != "" {
 		t.Errorf("without a terminal: %q", got)
 	}
+	announced := func() string {
+		var out strings.Builder
+		if err := compileTestsAhead(t.Context(), console{err: &out}, goBuild); err != nil {
+			t.Fatal(err)
+		}
+		return out.String()
+	}
+	if got := announced(); !strings.Contains(got, fmt.Sprintf("compiling %d packages", manyPackages)) {
+		t.Errorf("the first tests without a terminal: %q", got)
+	}
 	const clear = "\r\x1b[K"
 	first := fmt.Sprintf("%sringtail: compiling %d packages, 0%%", clear, manyPackages)
 	if got := shown(true); !strings.HasPrefix(got, first) || !strings.HasSuffix(got, clear) {
 		t.Errorf("the first build: %q", got)
 	}
-	if got := shown(true); got != "" {
+	if got := shown(true) + announced(); got != "" {
 		t.Errorf("the second build: %q", got)
 	}
 }

@@ -46,7 +46,7 @@ func (p *helpPage) settings(c *cobra.Command) {
 		}
 	case path == "sim test":
 		first, others := simulatorItems()
-		p.section("Flags to start with", first)
+		p.section("Flags of a search", first)
 		p.section("More flags of the simulator", others)
 	case path == "build", path == "run":
 		p.summary("Variables of the program", func(s settings.Setting) string { return settings.Variable(s.Name) })

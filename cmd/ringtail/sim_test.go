@@ -42,12 +42,6 @@ func TestSimTest(t *testing.T) {
 	}
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	t.Setenv("GOCACHE", t.TempDir()) // -n prints nothing about a package that is in the build cache
-	for _, isFirst := range []bool{true, false} {
-		r := runWith(t.Context(), "", nil, "sim", "test", "-C", dir, "./missing")
-		if strings.Contains(r.err, "the first run can take minutes") != isFirst {
-			t.Errorf("only the first run must announce the compilation; first: %v\n%s", isFirst, r.err)
-		}
-	}
 	const patched, own = "-select.go", "other.txt"
 	for _, test := range []struct {
 		name, args string
@@ -80,5 +74,27 @@ func TestSimTest(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestCommandName(t *testing.T) {
+	testenv.Slow(t, "the go command")
+	t.Setenv("GOWORK", "off")
+	withTool, plain := t.TempDir(), t.TempDir()
+	for dir, tools := range map[string]string{withTool: "tool " + ringtailModule + "/cmd/ringtail", plain: ""} {
+		if err := os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module "+ringtailModule+"\ngo 1.26\n"+tools), 0o666); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cached := filepath.Join("cache", "ab", strings.Repeat("ab", 32)+"-d", "ringtail")
+	for _, test := range []struct{ program, dir, want string }{
+		{cached, withTool, "go tool ringtail"},
+		{filepath.Join("go-build1", "b001", "exe", "ringtail"), withTool, "go tool ringtail"},
+		{cached, plain, "ringtail"},
+		{filepath.Join("go", "bin", "ringtail"), withTool, "ringtail"},
+	} {
+		if got := commandName(t.Context(), test.program, test.dir); got != test.want {
+			t.Errorf("%s in %s: got %q, want %q", test.program, test.dir, got, test.want)
+		}
 	}
 }

@@ -1,6 +1,18 @@
 package testcmd
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+func TestSimLineBeginsAsTheCommandWasStarted(t *testing.T) {
+	for command, want := range map[string]string{"": "ringtail sim test ", "go tool ringtail": "go tool ringtail sim test "} {
+		t.Setenv(commandVariable, command)
+		if got := SimLine(nil, "A"); !strings.HasPrefix(got, want) {
+			t.Errorf("%s, want it to begin with %s", got, want)
+		}
+	}
+}
 
 func TestShellWord(t *testing.T) {
 	for word, want := range map[string]string{"-a=10.0.0.1:7": "-a=10.0.0.1:7", "-a=it's $5": `'-a=it'\''s $5'`} {
