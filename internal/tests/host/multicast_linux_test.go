@@ -2,13 +2,11 @@ package host_test
 
 import (
 	"context"
-	"flag"
 	"net"
 	"net/netip"
 	"strings"
 	"testing"
 
-	"github.com/ringtail-net/ringtail"
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/testutil/netlab"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
@@ -53,19 +51,11 @@ func receiveGroups(t *testing.T, here, there *netlab.Namespace, flags string, ad
 		network, wildcard, first, other = api.UDP6, "::", "ff05::101", "fd99::4"
 	}
 	here.Run("sysctl", "-qw", "net.ipv4.igmp_max_memberships=100")
-	cfg := ringtail.Config{NoAddressCheck: true}
-	set := flag.NewFlagSet("", flag.ContinueOnError)
-	cfg.RegisterAllFlags("", set)
-	orPanic(0, set.Parse(strings.Fields(flags)))
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience)
 	defer cancel()
 
-	var host *ringtail.Host
 	var qd api.QD
-	orPanic(0, here.Do(func() (err error) { host, err = ringtail.Open(cfg); return err }))
-	defer host.Close()
-	orPanic(0, host.Ready(ctx))
-	lib := host.LibOS()
+	lib := openIn(t, here, flags).LibOS()
 	orPanic(0, here.Do(func() (err error) { qd, err = lib.Socket(network); return err }))
 	early := netip.MustParseAddr(first)
 	late := early
