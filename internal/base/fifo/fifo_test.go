@@ -5,6 +5,24 @@ import (
 	"testing"
 )
 
+func TestPushZeroClearsWhatResetHasLeft(t *testing.T) {
+	var q Queue[int]
+	q.PushAll([]int{1, 2, 3})
+	q.Drop(1)
+	if *q.First() != 2 {
+		t.Errorf("the first of %v is %d", q.Items(), *q.First())
+	}
+	q.Reset()
+	want := make([]int, q.Cap()+1)
+	for i := range want {
+		want[i] = 10 + i
+		*q.PushZero() += want[i]
+	}
+	if !slices.Equal(q.Items(), want) {
+		t.Errorf("got %v, want %v", q.Items(), want)
+	}
+}
+
 func TestSteadyLoadKeepsOrderAndMemory(t *testing.T) {
 	var q Queue[int]
 	for i := 1; i <= 10000; i++ {

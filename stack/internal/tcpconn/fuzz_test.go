@@ -36,7 +36,7 @@ func FuzzParseHeader(f *testing.F) {
 }
 
 // FuzzConn steps a connection with segments, calls and time, from LISTEN, SYN-SENT or ESTABLISHED. Most numbers of a segment
-// are relative to the connection's state, or it would refuse nearly all.
+// are relative to the connection's state, or it would refuse nearly all. Each input runs with and without header prediction.
 func FuzzConn(f *testing.F) {
 	random := rand.NewChaCha8([32]byte{1})
 	for range 64 {
@@ -44,7 +44,7 @@ func FuzzConn(f *testing.F) {
 		random.Read(b)
 		f.Add(b)
 	}
-	f.Fuzz(fuzzConn)
+	f.Fuzz(func(t *testing.T, input []byte) { bothWays(func() { fuzzConn(t, input) }) })
 }
 
 func fuzzConn(t *testing.T, input []byte) {
@@ -130,8 +130,15 @@ func (z *fuzzer) step() {
 	switch op % 16 {
 	case 0, 1, 2, 3, 4, 5, 6:
 		z.segment()
-	case 7, 8, 9:
+	case 7, 8:
 		z.write(z.size(), z.now)
+	case 9:
+		for range op >> 4 & 3 { // requests and their responses
+			z.deliver(&Segment{Seq: uint32(z.rcv.nxt), Ack: z.SendNext(), Flags: ACK | PSH, Window: 65535, Len: 10})
+			z.writeMessage(1+z.byte()*z.byte()>>6, z.now)
+			z.check()
+		}
+		z.writeMessage(max(z.size(), 1), z.now)
 	case 10:
 		z.readUpTo(z.size(), z.now)
 	case 11, 12:
@@ -174,6 +181,8 @@ func (z *fuzzer) segment() {
 		s.Flags, s.Len, seq = Flags(z.byte()), 0, z.near(seq)
 	case 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24:
 		s.Flags, s.ECN = ACK|choose(z, ECE, CWR, PSH), Codepoint(z.byte()%4)
+	case 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40: // a request
+		s.Flags, s.Len, seq, ack, kind = ACK|PSH, z.size(), rcv.nxt, snd.nxt, 0
 	}
 	s.Seq, s.Ack = uint32(seq), uint32(ack)
 	s.TSVal = rcv.timestamp + choose[uint32](z, 0, 0, 1, 1, 100, 1<<31-1, 1<<32-1)
