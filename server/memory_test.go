@@ -110,9 +110,9 @@ func TestTruncatedOutputHoldsNoMemory(t *testing.T) {
 func TestSparesKeepTheSizeInUse(t *testing.T) {
 	const size, fitting = 1 << 10, 8
 	m := &memory{limit: 8 * fitting * size}
-	m.put(make([]byte, 0, 4*size))
+	m.release(&buffer{data: make([]byte, 0, 4*size)})
 	for range fitting + 1 {
-		m.put(make([]byte, 0, size))
+		m.release(&buffer{data: make([]byte, 0, size)})
 	}
 	if n := len(m.spare[10]); n != fitting || spareBytes(m) != fitting*size || m.spareBytes != fitting*size {
 		t.Errorf("%d buffers of that size are spare, and %d bytes in all", n, spareBytes(m))
