@@ -10,6 +10,7 @@ import (
 type family struct {
 	etherType                    int
 	icmp, echoRequest, echoReply byte
+	unreachable                  byte    // an ICMP type
 	tooBig                       [2]byte // an ICMP type and code
 	gso                          hal.GSO
 	pings                        string // the network of ICMP sockets
@@ -32,14 +33,16 @@ var (
 	allRouters = addr("ff02::2")
 
 	v4 = &family{
-		etherType: 0x0800, icmp: icmp4, echoRequest: 8, echoReply: 0, tooBig: [2]byte{3, 4}, gso: hal.GSOTCP4, pings: "icmp4",
+		etherType: 0x0800, icmp: icmp4, echoRequest: 8, echoReply: 0, unreachable: 3, tooBig: [2]byte{3, 4},
+		gso: hal.GSOTCP4, pings: "icmp4",
 		host: addr("10.0.0.2"), router: addr("10.0.0.1"), client: addr("10.0.0.200"), behind: addr("10.1.0.1"),
 		remote: addr("198.18.0.1"), group: addr("239.1.1.1"), allNodes: addr("224.0.0.1"),
 		special: addrs("0.0.0.0", "127.0.0.1", "10.0.0.2", "10.1.0.2", "10.0.0.3", "169.254.0.1",
 			"10.0.255.255", "10.1.255.255", "255.255.255.255", "224.0.0.1", "224.0.0.2", "239.1.1.1"),
 	}
 	v6 = &family{
-		etherType: 0x86dd, icmp: icmp6, echoRequest: 128, echoReply: 129, tooBig: [2]byte{2, 0}, gso: hal.GSOTCP6, pings: "icmp6",
+		etherType: 0x86dd, icmp: icmp6, echoRequest: 128, echoReply: 129, unreachable: 1, tooBig: [2]byte{2, 0},
+		gso: hal.GSOTCP6, pings: "icmp6",
 		host: addr("fd00::2"), router: addr("fd00::1"), client: addr("fd00::c8"), behind: addr("fd01::1"),
 		remote: addr("2001:db8::1"), group: addr("ff05::7"), allNodes: addr("ff02::1"),
 		special: addrs("::", "::1", "fd00::2", "fd01::2", "fd00::3", "fe80::1", "fe80::3", "::ffff:10.0.0.1",

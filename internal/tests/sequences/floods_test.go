@@ -59,8 +59,7 @@ func TestFloods(t *testing.T) {
 	for _, fl := range floods {
 		for name := range strings.FieldsSeq(fl.modes) {
 			t.Run(fl.name+"/"+name, func(t *testing.T) {
-				m := modes[slices.IndexFunc(modes, func(m mode) bool { return m.name == name })]
-				inWorld(t, m, newDice(zeros(choicesPerStep)), floodLimits, fl.check)
+				inWorld(t, modeNamed(name), newDice(zeros(choicesPerStep)), floodLimits, fl.check)
 			})
 		}
 	}
@@ -87,15 +86,20 @@ func (fl flood) check(w *world) {
 	}
 }
 
-// play sends the packets with the numbers from first to end-1, at 100,000 a second.
+// play sends the packets with the numbers from first to end-1.
 func (fl flood) play(w *world, first, end int) {
-	const burst = 50
 	for i := first; i < end; i++ {
 		fl.send(w, families[i%2], i/2)
-		if i%burst == burst-1 {
-			w.settle()
-			w.sleep(burst * 10 * time.Microsecond)
-		}
+		w.pace(i)
+	}
+}
+
+// pace follows the ith packet of a flood, and keeps its rate at 100,000 a second.
+func (w *world) pace(i int) {
+	const burst = 50
+	if i%burst == burst-1 {
+		w.settle()
+		w.sleep(burst * 10 * time.Microsecond)
 	}
 }
 
@@ -110,18 +114,36 @@ func (w *world) heap() int {
 	return int(m.HeapAlloc)
 }
 
-// forged returns a packet for the host from the ith remote address.
+// An aim selects the addresses of a flood's packets.
+type aim int
+
+const (
+	manyToHost aim = iota
+	manyToOthers
+	oneToOthers
+)
+
+// forged returns the ith packet of a flood, whose addresses differ from those of the others.
 func (w *world) forged(f *family, i int, proto byte, body []byte) packet {
-	return packet{src: nth(f.remote, i), dst: w.addrs[f], ttl: 64, proto: proto, body: body}
+	p := packet{src: nth(f.remote, i), dst: w.addrs[f], ttl: 64, proto: proto, body: body}
+	if w.aim != manyToHost {
+		p.dst = nth(f.remote, i+30_000)
+	}
+	if w.aim == oneToOthers {
+		p.src = f.router
+	}
+	return p
 }
 
-// connect opens a connection from the ith remote address. It returns the segment that has
+// connect opens the ith connection of a flood. It returns the segment that has
 // completed the handshake, or false if the host has not responded.
 func (w *world) connect(f *family, i, port int) (segment, bool) {
 	p := w.forged(f, i, tcp, segment{from: peerPort, to: port, flags: syn, window: 65535}.bytes())
 	w.send(p)
 	w.settle()
-	at := slices.IndexFunc(w.sent, func(q packet) bool { return q.dst == p.src && q.is(tcp) && q.flags() == syn|ack })
+	at := slices.IndexFunc(w.sent, func(q packet) bool {
+		return q.src == p.dst && q.dst == p.src && q.is(tcp) && q.flags() == syn|ack
+	})
 	if at < 0 {
 		return segment{}, false
 	}
@@ -138,10 +160,10 @@ func floodSYNs(w *world, f *family, i int) {
 // floodConnections sends data on each connection, and never acknowledges the echo.
 func floodConnections(w *world, f *family, i int) {
 	if s, ok := w.connect(f, i, echoPort); ok {
-		s.size = 1400
-		for range 20 {
+		s.size = 1200
+		for range 24 {
 			w.send(w.forged(f, i, tcp, s.bytes()))
-			s.seq += 1400
+			s.seq += 1200
 		}
 	}
 }

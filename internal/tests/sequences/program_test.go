@@ -15,7 +15,7 @@ import (
 const (
 	closedPort = 1
 	echoPort   = 7  // TCP and UDP; the UDP socket joins groups
-	unreadPort = 9  // UDP
+	unreadPort = 9  // TCP and UDP; the program neither accepts nor reads before catchUp
 	briefPort  = 13 // TCP; the program closes each connection at once
 	peerPort   = 5000
 	pingID     = 77
@@ -29,7 +29,16 @@ type program struct {
 	running sync.WaitGroup
 	echo    *api.PacketConn
 	clients []client
+
+	unaccepted net.Listener // at unreadPort
+	unread     net.PacketConn
 }
+
+// shortBacklog is the backlog of the listener at unreadPort.
+const shortBacklog = 8
+
+// connLifetime is how long the program keeps a connection, to make room for other clients.
+const connLifetime = 5 * time.Minute
 
 // A client is a connected UDP or ICMP socket.
 type client struct {
@@ -40,12 +49,12 @@ type client struct {
 // start opens the sockets.
 func (p *program) start(n *api.Net) {
 	p.net = n
-	p.listen(echoPort, func(c net.Conn) {
-		c.SetDeadline(time.Now().Add(5 * time.Minute)) // makes room for other clients
-		p.serve(c, "tcp", echoPort)
-	})
-	p.listen(briefPort, func(c net.Conn) { c.Close() })
-	must(n.ListenPacket("udp", fmt.Sprint(":", unreadPort)))
+	for _, port := range []int{echoPort, briefPort} {
+		p.acceptAll(must(n.Listen("tcp", fmt.Sprint(":", port))), port)
+	}
+	short := api.ListenConfig{Net: n, Backlog: shortBacklog}
+	p.unaccepted = must(short.Listen(p.t.Context(), "tcp", fmt.Sprint(":", unreadPort)))
+	p.unread = must(n.ListenPacket("udp", fmt.Sprint(":", unreadPort)))
 	p.echo = must(n.ListenPacket("udp", fmt.Sprint(":", echoPort))).(*api.PacketConn)
 	p.readDatagrams(p.echo, 0, 1<<16)
 	for _, f := range families {
@@ -59,11 +68,17 @@ func (p *program) start(n *api.Net) {
 	}
 }
 
-func (p *program) listen(port int, handle func(net.Conn)) {
-	l := must(p.net.Listen("tcp", fmt.Sprint(":", port)))
+// catchUp begins to accept and to read at unreadPort.
+func (p *program) catchUp() {
+	p.acceptAll(p.unaccepted, briefPort)
+	p.readDatagrams(p.unread, 0, 2048)
+}
+
+// acceptAll serves the connections of a listener as those of a port.
+func (p *program) acceptAll(l net.Listener, port int) {
 	p.running.Go(func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			p.running.Go(func() { handle(c) })
+			p.running.Go(func() { p.serveAs(c, "tcp", port) })
 		}
 	})
 }
@@ -74,20 +89,6 @@ func (p *program) connect(network, address string, header []byte) {
 		p.clients = append(p.clients, client{c, header})
 		p.readDatagrams(c.(net.PacketConn), len(header), 2048)
 	}
-}
-
-// intercept serves the connections and conversations that are addressed to other hosts.
-func (p *program) intercept(network string) {
-	in := must(p.net.Intercept(network, api.InterceptConfig{Idle: time.Minute}))
-	p.running.Go(func() {
-		for pending, err := in.Next(); err == nil; pending, err = in.Next() {
-			p.running.Go(func() {
-				if c, err := pending.Accept(); err == nil {
-					p.serve(c, network, int(netip.MustParseAddrPort(c.LocalAddr().String()).Port()))
-				}
-			})
-		}
-	})
 }
 
 // readDatagrams checks the first size bytes of the datagrams that c receives, except for a header.
@@ -105,6 +106,21 @@ func (p *program) readDatagrams(c net.PacketConn, header, size int) {
 			}
 		}
 	})
+}
+
+// serveAs treats a connection or a conversation as the service of a port does.
+func (p *program) serveAs(c net.Conn, network string, port int) {
+	defer c.Close()
+	switch port {
+	case briefPort:
+	case unreadPort:
+		pause(p.t.Context(), connLifetime)
+	default:
+		if network == "tcp" { // a conversation expires by itself
+			c.SetDeadline(time.Now().Add(connLifetime))
+		}
+		p.serve(c, network, port)
+	}
 }
 
 // serve checks and echoes what it reads from a connection to a port.

@@ -13,6 +13,15 @@ func (w *world) send(p packet) {
 	w.transmit(w.links[0], p, nil, hal.Meta{})
 }
 
+// prepare completes a packet, and gives it an ID of its own.
+func (w *world) prepare(p packet) packet {
+	w.lastID += maxSegments + 1 // each segment of a GSO packet takes an ID
+	p.id = int(w.lastID)
+	fill(p)
+	p.setChecksum()
+	return p
+}
+
 // sendOddly may damage a packet and give it odd headers. It then sends the packet whole, with
 // offloads, or in fragments.
 func (w *world) sendOddly(d *dice, p packet) {
@@ -25,10 +34,7 @@ func (w *world) sendOddly(d *dice, p packet) {
 			p.headers = slices.Insert(slices.Clone(p.headers), d.intN(len(p.headers)+1), d.extension())
 		}
 	}
-	w.lastID += maxSegments + 1 // each segment of a GSO packet takes an ID
-	p.id = int(w.lastID)
-	fill(p)
-	p.setChecksum()
+	p = w.prepare(p)
 
 	l := mostly(d, w.links[0], w.links...)
 	trailer := zeros(mostly(d, 0, 1, 4, 30))

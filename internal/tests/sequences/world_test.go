@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"runtime"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,15 +24,38 @@ type world struct {
 	addrs   map[*family]netip.Addr // the host's
 	program program
 	links   []*link
+	log     journal
 
 	isDynamic bool // the host gets its addresses by DHCP and SLAAC
 	isLeasing bool // a correct DHCP server responds
 	isSilent  bool // the neighbors do not respond
 
+	intercepts    bool // the program serves in the name of other hosts
+	aim           aim
+	mostFragments int // of one packet that transmitAll has sent
+
 	lastID    uint16              // the IP ID of the last odd packet
 	streams   map[*family]segment // the connections of a flood
 	sent      []packet            // the host's last packets
 	originals originals           // nil unless the host is a router
+}
+
+// A journal keeps the log of a host.
+type journal struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (j *journal) Write(b []byte) (int, error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.text.Write(b)
+}
+
+func (j *journal) String() string {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.text.String()
 }
 
 // inWorld opens a host, calls f, and checks that the host still serves.
@@ -181,12 +206,23 @@ func (w *world) checkService() {
 	w.isSilent, w.isLeasing = false, true
 	for _, f := range families {
 		w.eventually("the host answers "+f.client.String(), func() bool {
-			return w.configure() &&
-				w.answers(f, f.icmp, icmp(f.echoRequest, 0, u32(1)), func(p packet) bool { return p.body[0] == f.echoReply }) &&
-				w.answers(f, udp, datagram(peerPort, echoPort, zeros(9)), func(p packet) bool { return len(p.payload()) == 9 }) &&
-				w.answers(f, tcp, segment{from: peerPort, to: echoPort, flags: syn}.bytes(), func(p packet) bool { return p.flags() == syn|ack })
+			return w.configure() && w.answersPing(w.addrs[f]) && w.echoes(w.addrs[f])
 		})
+		if w.intercepts {
+			w.eventually("the host answers in the name of "+f.remote.String(), func() bool { return w.echoes(f.remote) })
+		}
 	}
+}
+
+func (w *world) answersPing(to netip.Addr) bool {
+	f := familyOf(to)
+	return w.answers(to, f.icmp, icmp(f.echoRequest, 0, u32(1)), func(p packet) bool { return p.body[0] == f.echoReply })
+}
+
+// echoes reports whether the echo service at an address responds to a datagram and to a SYN.
+func (w *world) echoes(to netip.Addr) bool {
+	return w.answers(to, udp, datagram(peerPort, echoPort, zeros(9)), func(p packet) bool { return len(p.payload()) == 9 }) &&
+		w.answers(to, tcp, segment{from: peerPort, to: echoPort, flags: syn}.bytes(), func(p packet) bool { return p.flags() == syn|ack })
 }
 
 // checkRefusals requires that no packet of the host was dropped for its length or its format.
@@ -201,8 +237,9 @@ func (w *world) checkRefusals() {
 }
 
 // answers sends a request from the family's client, and reports whether a right response has come.
-func (w *world) answers(f *family, proto byte, body []byte, isRight func(packet) bool) bool {
-	w.send(packet{src: f.client, dst: w.addrs[f], ttl: 64, proto: proto, body: body})
+func (w *world) answers(to netip.Addr, proto byte, body []byte, isRight func(packet) bool) bool {
+	f := familyOf(to)
+	w.send(packet{src: f.client, dst: to, ttl: 64, proto: proto, body: body})
 	w.settle()
-	return slices.ContainsFunc(w.sent, func(p packet) bool { return p.dst == f.client && p.is(proto) && isRight(p) })
+	return slices.ContainsFunc(w.sent, func(p packet) bool { return p.src == to && p.dst == f.client && p.is(proto) && isRight(p) })
 }
