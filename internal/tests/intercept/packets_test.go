@@ -216,10 +216,12 @@ func TestPacketTooLargeToHoldOpensNoRequest(t *testing.T) {
 }
 
 // FuzzTransit gives a proxy a list of messages. Each consists of a byte of choices, a length, and that many bytes.
+// Further choices extend the message to the largest size, and cut it into the smallest fragments.
 // The proxy answers or refuses all UDP and pings, and serves port 53 itself.
 // The proxy must survive, and must send only valid packets.
 func FuzzTransit(f *testing.F) {
 	const isIPv6, isUDP, inFragments, isRaw, keepsChecksum = 1, 2, 4, 8, 16
+	const isLargest, inTinyFragments, isTCP = 32, 64, 128
 	for v, fam := range families {
 		from, to := netip.AddrPortFrom(fam.client, 5), fam.far(0)
 		unreachable := map[bool][]byte{true: {3, 3, 7: 0}, false: {1, 4, 7: 0}}[fam.client.Is4()]
@@ -243,6 +245,12 @@ func FuzzTransit(f *testing.F) {
 			}
 			f.Add(list)
 		}
+		for i, m := range [][]byte{echo(fam.request, 1, 30), message(from, to, protoUDP, pattern(30)), syn(from, to)} {
+			how := byte(v) | []byte{0, isUDP, isTCP}[i]
+			for _, size := range []byte{isLargest, inTinyFragments, isLargest | inTinyFragments} {
+				f.Add(append([]byte{how | size, byte(len(m))}, m...))
+			}
+		}
 	}
 	f.Fuzz(func(t *testing.T, list []byte) {
 		synctest.Test(t, func(t *testing.T) {
@@ -258,12 +266,22 @@ func FuzzTransit(f *testing.F) {
 				list = list[2+len(m):]
 				fam := families[choices&isIPv6]
 				proto := map[bool]byte{true: protoUDP, false: fam.protoICMP()}[choices&isUDP != 0]
+				if choices&isTCP != 0 {
+					proto = protoTCP
+				}
+				fragmentSize := 8
+				if choices&(isRaw|isLargest) == isLargest {
+					m = fam.extend(proto, m)
+					fragmentSize = map[bool]int{true: 48, false: 1448}[choices&inTinyFragments != 0]
+				}
 				if choices&(isRaw|keepsChecksum) == 0 {
 					m = withChecksum(fam.client, fam.remote, proto, m)
 				}
 				switch {
 				case choices&isRaw != 0:
 					w.send(m)
+				case choices&(isLargest|inTinyFragments) != 0:
+					w.send(fragmentsOf(fragmentSize, fam.client, fam.remote, proto, m)...)
 				case choices&inFragments != 0 && len(m) > 8:
 					w.send(fragments(fam.client, fam.remote, proto, m)...)
 				default:
@@ -279,6 +297,16 @@ func FuzzTransit(f *testing.F) {
 			}
 		})
 	})
+}
+
+// extend pads a message to the longest payload of an IP packet, and corrects the length of a datagram.
+func (f family) extend(proto byte, m []byte) []byte {
+	long := make([]byte, map[bool]int{true: 65535 - 20, false: 65535}[f.client.Is4()])
+	copy(long, m)
+	if proto == protoUDP {
+		be.PutUint16(long[4:], uint16(len(long)))
+	}
+	return long
 }
 
 // answerAll echoes datagrams and answers pings. It refuses TCP, and the ports that are multiples of 3.
