@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 )
@@ -56,6 +57,18 @@ func TestInterceptedConnectionCountsOnce(t *testing.T) {
 		c.do(api.Request{Kind: api.KindClose, Sock: c.s})
 		if n := c.h.Stats().PeerConns; n != 0 {
 			t.Errorf("%d connections count after the close", n)
+		}
+	})
+}
+
+// A request polls gVisor's handshake, which Ringtail's TCP doesn't have.
+func TestSlowHandshakeOfRequestCompletes(t *testing.T) {
+	onInterceptors(t, func(t *testing.T, c *testPeer) {
+		connect := c.request()
+		c.pass(5 * time.Second)
+		c.say(ack, "")
+		if err := c.result(connect).Err; err != nil {
+			t.Error(err)
 		}
 	})
 }
