@@ -25,6 +25,7 @@ func TestPassesUnderRingtailtest(t *testing.T) {
 		"long":  {Faults: "drop=5%,delay=20ms"},
 		"short": {Faults: "drop=5%,delay=50us"},
 		"split": {Faults: "delay=50us", Split: true},
+		"stall": {Faults: "dup=5%,delay=50us", Split: true, Stall: true},
 	} {
 		link.Seeds = 1000
 		t.Run(name, func(t *testing.T) { link.Run(t, testCalls) })
