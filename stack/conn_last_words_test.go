@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/stack/internal/loop"
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
@@ -41,6 +42,14 @@ func openLastWords(t *testing.T, tcp string) (*lastWords, []net.Conn) {
 		}
 	}
 	return h, clients
+}
+
+// connect returns a socket that has dialed scriptedTarget.
+func (h *lastWords) connect(t *testing.T) api.Socket {
+	s := ok(t, h.Host, api.Request{Kind: api.KindSocket, Network: api.TCP}).NewSock
+	connect := submit(h.Host, api.Request{Kind: api.KindConnect, Sock: s, Addr: scriptedTarget})
+	h.turnUntil("the host connects", func() bool { return len(connect.done) > 0 })
+	return s
 }
 
 // whileGathering calls f as one of the goroutines that a burst of requests has woken.
@@ -115,9 +124,7 @@ func TestLastWordsLeaveBeforeTheOpCompletes(t *testing.T) {
 		for _, tcp := range []string{TCPRingtail, TCPGVisor} {
 			t.Run(fmt.Sprint(end.Kind, "/", tcp), func(t *testing.T) {
 				h, _ := openLastWords(t, tcp)
-				end.Sock = ok(t, h.Host, api.Request{Kind: api.KindSocket, Network: api.TCP}).NewSock
-				connect := submit(h.Host, api.Request{Kind: api.KindConnect, Sock: end.Sock, Addr: scriptedTarget})
-				h.turnUntil("the host connects", func() bool { return len(connect.done) > 0 })
+				end.Sock = h.connect(t)
 				var sent string
 				op := api.NewOp()
 				op.Request, op.Done = end, func(*api.Op) { sent = h.sent }
@@ -130,5 +137,19 @@ func TestLastWordsLeaveBeforeTheOpCompletes(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A close without an op can't flush, so it leaves last words to one with an op.
+func TestLastWordsAreNotClosedLater(t *testing.T) {
+	for _, words := range []string{"", "bye"} {
+		h, _ := openLastWords(t, TCPRingtail)
+		s := h.connect(t).(*socket)
+		s.Write([]byte(words), direct.Soon)
+		h.dev.loop.Do(func() {
+			if closed := s.CloseHeld(direct.Soon); closed != (words == "") {
+				t.Errorf("after a write of %q, CloseHeld returns %v", words, closed)
+			}
+		})
 	}
 }
