@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"sync"
 	"syscall"
+
+	"github.com/ringtail-net/ringtail/internal/base/udprelay"
 )
 
 // An association carries the datagrams of one SOCKS client. It ends with the connection
@@ -103,6 +105,8 @@ func (a *association) open(client net.Conn) error {
 		inner.Close()
 		return err
 	}
+	udprelay.Enlarge(inner)
+	udprelay.Enlarge(outer)
 	a.inner, a.outer = inner.(packetConn), outer.(packetConn)
 	if !a.p.closeAtStop(a) {
 		a.Close()

@@ -16,6 +16,7 @@ import (
 	"syscall"
 
 	"github.com/ringtail-net/ringtail/gateway"
+	"github.com/ringtail-net/ringtail/internal/base/udprelay"
 )
 
 // A publication is a value of --publish: a port of the machine that leads to a port of the guest.
@@ -56,13 +57,14 @@ func (p *publisher) start(ctx context.Context, pub publication) error {
 	if pub.listen.Addr().Is4() {
 		network += "4" // otherwise 0.0.0.0 includes the IPv6 addresses
 	}
-	f := &gateway.Forwarder{Target: netip.AddrPortFrom(p.guest, pub.guestPort).String(), Dial: p.dial, Logger: p.log}
+	f := &gateway.Forwarder{Target: netip.AddrPortFrom(p.guest, pub.guestPort).String(), Dial: udprelay.Dial(p.dial), Logger: p.log}
 	var serve func() error
 	if pub.network == "udp" {
 		pc, err := net.ListenPacket(network, pub.listen.String())
 		if err != nil {
 			return err
 		}
+		udprelay.Enlarge(pc)
 		serve = func() error { return f.ServePackets(ctx, pc) }
 	} else {
 		ln, err := net.Listen(network, pub.listen.String())

@@ -14,7 +14,7 @@ import (
 const readsPerCheck = 64
 
 const overflowWarning = "the kernel dropped datagrams at the limit of a socket's read buffer: " +
-	"raise net.core.rmem_default; in Go, read faster, or raise the limit (SetReadBuffer, api.ReadBuffer) and net.core.rmem_max"
+	"raise net.core.rmem_default and net.core.rmem_max; in Go, read faster, or raise the limit (SetReadBuffer, api.ReadBuffer)"
 
 // CountRead counts datagrams that were read. The descriptor must stay open during the call.
 func (s *Socket) CountRead(datagrams uint64) {
