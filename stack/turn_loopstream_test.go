@@ -30,12 +30,7 @@ func TestCallHeld(t *testing.T) {
 			conn := h.acceptClients(1)[0]
 			c.ring = c.idle
 			must(conn.Read(make([]byte, 64)))
-			var s *socket
-			for open := range h.own.sockets.open.All() {
-				if open.flow != nil {
-					s = open
-				}
-			}
+			s := h.anyConnection()
 			var got []header.TCPFlags
 			c.onSegment = func(segment header.TCP) {
 				if len(segment.Payload()) > 0 {
@@ -78,4 +73,52 @@ func TestAnswersOfSlowHandlersAreNotGathered(t *testing.T) {
 		}
 	}
 	c.loop.RunRounds()
+}
+
+// The pauses of an idle host are no sign of handlers that compute.
+func TestLoneWritesDoNotStopTheGathering(t *testing.T) {
+	c := new(scriptedClients)
+	conns := c.open(t, 1).acceptClients(4)
+	for _, conn := range conns {
+		c.ring, c.idle = c.idle[:1:1], c.idle[1:]
+		c.elapsed += time.Millisecond
+		echoRequest(conn)
+	}
+	c.ring, c.idle, c.doorbells = c.idle, nil, 0
+	c.onYield = func() {
+		c.onYield = nil
+		for _, conn := range conns {
+			echoRequest(conn)
+		}
+	}
+	c.loop.RunRounds()
+	if len(c.idle) != len(conns) || c.doorbells != 1 {
+		t.Errorf("%d responses took %d doorbells", len(c.idle), c.doorbells)
+	}
+}
+
+// A response carries only the ACK of its own connection, so the others must still be sent.
+func TestCallHeldLeavesOtherAcksPending(t *testing.T) {
+	c := new(scriptedClients)
+	h := c.open(t, 1)
+	conns := h.acceptClients(2)
+	c.ring, c.idle = c.idle, nil
+	must(conns[0].Read(make([]byte, 64)))
+	s, p := h.anyConnection(), []byte("response")
+	core := s.Locker()
+	core.Lock()
+	s.CallHeld(direct.Send, &p, nil, direct.Now)
+	core.Unlock()
+	if !h.own.flows.HasPendingAcks() || !c.loop.Has(loop.DeferredAcks) {
+		t.Errorf("an ACK is pending: %v, and a turn will send it: %v", h.own.flows.HasPendingAcks(), c.loop.Has(loop.DeferredAcks))
+	}
+}
+
+func (h scriptedServer) anyConnection() *socket {
+	for s := range h.own.sockets.open.All() {
+		if s.flow != nil {
+			return s
+		}
+	}
+	panic("the host has no connection")
 }
