@@ -79,9 +79,9 @@ func (o *options) inherited(name optionName) (value int, ok bool) {
 func (s *socket) intOption(name optionName) (value int, ok bool) {
 	switch name {
 	case optionName{unix.SOL_SOCKET, unix.SO_RCVBUF}:
-		return bufferSize[api.ReadBuffer](s, name), true
+		return bufferSize[api.ReadBuffer](s, name, unix.SO_RCVBUFFORCE), true
 	case optionName{unix.SOL_SOCKET, unix.SO_SNDBUF}:
-		return bufferSize[api.WriteBuffer](s, name), true
+		return bufferSize[api.WriteBuffer](s, name, unix.SO_SNDBUFFORCE), true
 	}
 	if value, ok := s.options.inherited(name); ok {
 		return value, true
@@ -114,15 +114,19 @@ func (s *socket) intOption(name optionName) (value int, ok bool) {
 }
 
 // bufferSize returns SO_RCVBUF or SO_SNDBUF. As on Linux, that is twice the size that the socket has
-// accepted, from which quic-go learns whether it has to force the size.
+// accepted, from which quic-go learns whether it has to force the size. A default is not doubled. force
+// is the other option that sets the size.
 func bufferSize[T interface {
 	api.Option
 	~int
-}](s *socket, name optionName) int {
-	if size, _ := hostOption[T](s); size != 0 {
+}](s *socket, name optionName, force int) int {
+	size, _ := hostOption[T](s)
+	_, isSet := s.options.inherited(name)
+	_, isForced := s.options.inherited(optionName{unix.SOL_SOCKET, force})
+	if size != 0 && (isSet || isForced || s.h.SharesAddrs()) { // a socket of the kernel halves even its default
 		return 2 * min(int(size), math.MaxInt32/2)
 	}
-	return describe(name).initial
+	return cmp.Or(int(size), describe(name).initial)
 }
 
 func choose(condition bool, yes, no int) int {

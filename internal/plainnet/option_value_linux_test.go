@@ -94,6 +94,32 @@ func TestBuffersOfAKernelSocketAreThoseOfLinux(t *testing.T) {
 	}
 }
 
+// A program that raises a buffer only if it is too small must not see twice the default.
+func TestOnlyABufferThatWasSetReadsDoubled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t)
+		want := func(s *socket, name, size int) {
+			t.Helper()
+			if got := must(s.GetsockoptInt(unix.SOL_SOCKET, name)); got != size {
+				t.Errorf("the option %d reads as %d, want %d", name, got, size)
+			}
+		}
+		s := listen(t, h, "udp", "10.0.0.1:9")
+		read, _ := hostOption[api.ReadBuffer](s)
+		write, _ := hostOption[api.WriteBuffer](s)
+		want(s, unix.SO_RCVBUF, int(read))
+		setInt(s, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 50000)
+		want(s, unix.SO_RCVBUF, 100000)
+		want(s, unix.SO_SNDBUF, int(write))
+
+		listener := newSocket(h, "tcp", "10.0.0.1:80", "")
+		setInt(listener, unix.SOL_SOCKET, unix.SO_SNDBUF, 50000)
+		open(t, listener)
+		dial(t, h, "tcp", "10.0.0.1:80")
+		want(must(listener.Accept()).(*socket), unix.SO_SNDBUF, 100000)
+	})
+}
+
 var bothVersions = []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24"), netip.MustParsePrefix("fd00::1/64")}
 
 func TestConnectionHasTheOptionsOfItsIPVersion(t *testing.T) {
