@@ -37,6 +37,15 @@ func TestSleepUntilACertificateIsValid(t *testing.T) {
 	})
 }
 
+// The sleep ends at the very instant at which the run would time out.
+func TestFirstSleepAsLongAsTheTimeout(t *testing.T) {
+	ringtailtest.Link{Seeds: 5}.Run(t, func(t *testing.T, network *ringtailtest.Network) {
+		time.Sleep(time.Hour)
+		network.Host("server")
+		time.Sleep(time.Second)
+	})
+}
+
 // A failure ends the process with "synctest channel from outside bubble".
 func TestContextOfTheOuterTest(t *testing.T) {
 	use := func(outer context.Context) func(*testing.T, *ringtailtest.Network) {
