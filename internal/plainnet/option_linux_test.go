@@ -109,8 +109,8 @@ func TestGetsockoptInt(t *testing.T) {
 		packets := listen(t, h, "udp", "[::]:53")
 		setInt(stream, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 0)
 		setInt(stream, unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1)
-		packets.packets.SetOption(api.ReadBuffer(50000))
-		packets.packets.SetOption(api.WriteBuffer(60000))
+		setInt(packets, unix.SOL_SOCKET, unix.SO_RCVBUF, 50000)
+		setInt(packets, unix.SOL_SOCKET, unix.SO_SNDBUF, 60000)
 		for _, test := range []struct {
 			socket     *socket
 			name, want int
