@@ -22,6 +22,9 @@ func TestTouchKeepsThePollerStandingBy(t *testing.T) {
 				t.Fatalf("the poller leads after %d calls", i)
 			}
 		}
+		if time.Sleep(3 * PollerDelay); !leads(g, &g.poller) {
+			t.Error("the poller still stands by, long after the last call")
+		}
 	})
 }
 
