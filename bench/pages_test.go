@@ -53,7 +53,7 @@ func TestRivalIsTheSameInBothColumns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, work := range []string{"connect", "udp-rtt", "echo-64"} {
+	for _, work := range []string{"connect", "udp-rtt", "udp-flows", "echo-64"} {
 		var ratios []float64 // unlike absolute figures, these don't vary with the machine's speed
 		for _, ratio := range r.Ratios {
 			if ratio.Workload == work && strings.HasPrefix(ratio.Against, "gvisor-tun") {

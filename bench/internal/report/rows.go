@@ -146,6 +146,8 @@ var Rows = []Row{
 	{"a connection for each request" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "connect", workload.Rate}, unlisted},
 	{"UDP echo: round trip" + byTUN + withOffloads, Key{tunByName, tunGVisorGSO, "udp-rtt", workload.P50}, unlisted},
 	{"UDP echo: round trip" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "udp-rtt", workload.P50}, unlisted},
+	{"a UDP socket for each request, as for DNS" + byTUN + withOffloads, Key{tunByName, tunGVisorGSO, "udp-flows", workload.Rate}, unlisted},
+	{"a UDP socket for each request, as for DNS" + byTUN + ", without offloads", Key{tunByFD, tunGVisor, "udp-flows", workload.Rate}, unlisted},
 
 	{"net/http, JSON, 1,000 connections" + byBuild, Key{build, goBuild, "json-1000", workload.Rate}, unchanged},
 	{"net/http, JSON, 1,000 connections: p99" + byBuild, Key{build, goBuild, "json-1000", workload.P99}, unlisted},

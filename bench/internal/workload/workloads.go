@@ -66,6 +66,7 @@ var All = []Workload{
 	{Name: "pipeline", Figure: Rate, Number: 32, client: "pipeline"},             // echoes of 1 KiB on one connection
 	{Name: "http-64", Figure: Rate, Also: ServerCPU, Number: 64, client: "http"}, // a constant response, without net/http
 	{Name: "connect", Figure: Rate, Number: 1, client: "connect"},                // connect, one such request, reset
+	{Name: "udp-flows", Figure: Rate, Number: 1, client: "udp-flows"},            // an echo from each new socket
 	{Name: "bulk-up", Figure: Rate, Number: 1, client: "up", Bulk: true},
 	{Name: "bulk-down", Figure: Rate, Number: 1, client: "down", Bulk: true},
 
