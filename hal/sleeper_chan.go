@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/base/spin"
+	"github.com/ringtail-net/ringtail/internal/base/sched"
 )
 
 // chanSleeper waits on channels only. The first Wake sends a token, which ends the present Wait or the next one.
@@ -23,7 +23,7 @@ type chanSleeper struct {
 }
 
 func newChanSleeper(w waitSet) *chanSleeper {
-	w.writable, w.poller = new(atomic.Bool), new(spin.Poller)
+	w.writable, w.poller = new(atomic.Bool), new(sched.Poller)
 	s := &chanSleeper{waitSet: w, wakes: make(chan struct{}, 1)}
 	s.subscribe(s.Wake)
 	return s

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/ringtail-net/ringtail/internal/base/cgroup"
-	"github.com/ringtail-net/ringtail/internal/base/spin"
+	"github.com/ringtail-net/ringtail/internal/base/sched"
 )
 
 // ownCPU decides whether a sleeper has a CPU to itself, so that it may poll instead of pausing. On a
@@ -50,7 +50,7 @@ const (
 // would use up a quota, and the whole process would then stand still for the rest of each period.
 // A quota that covers all CPUs of the process is harmless. Kubernetes sets one for exclusive CPUs.
 func limitsAllowPolling() bool {
-	return cgroup.CPUQuota() >= float64(runtime.NumCPU()) && !spin.IsCrowded()
+	return cgroup.CPUQuota() >= float64(runtime.NumCPU()) && !sched.IsCrowded()
 }
 
 // isFree reports whether the sleeper may poll. The limits can change at any time, and reading them

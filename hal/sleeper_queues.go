@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/base/spin"
+	"github.com/ringtail-net/ringtail/internal/base/sched"
 )
 
 // The time between two polls of a queue that has neither a descriptor nor a notification.
@@ -27,7 +27,7 @@ type waitSet struct {
 	txPolled    bool          // a transmit queue has to be polled
 	writable    *atomic.Bool  // as set by SetWritable
 	moderation  moderation
-	poller      *spin.Poller // see beginBusyPolling
+	poller      *sched.Poller // see beginBusyPolling
 
 	pollInterval time.Duration // the last time between two polls; only the goroutine in Wait uses it
 	blocksUntil  time.Time     // of BlockThread; likewise
@@ -42,8 +42,8 @@ type completeLooker interface {
 // fdUse records which kinds of queues share a descriptor.
 type fdUse struct{ rx, tx bool }
 
-// Poller implements [spin.Sleeper].
-func (w *waitSet) Poller() *spin.Poller { return w.poller }
+// Poller implements [sched.Sleeper].
+func (w *waitSet) Poller() *sched.Poller { return w.poller }
 
 // SelectTx implements [TxSelector] for queues without a descriptor. It has nothing to do, because
 // such a queue notifies only when it becomes writable, or is polled after a pause.

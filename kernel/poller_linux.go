@@ -6,8 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/base/backoff"
-	"github.com/ringtail-net/ringtail/internal/base/spin"
+	"github.com/ringtail-net/ringtail/internal/base/sched"
 	"golang.org/x/sys/unix"
 )
 
@@ -68,8 +67,8 @@ func (t *transport) poll(conn syscall.RawConn) {
 		n = pollEvents(int(fd), events)
 		return n > 0
 	}
-	var yielder backoff.Yielder
-	var monitor spin.Monitor
+	var yielder sched.Yielder
+	var monitor sched.Monitor
 	for conn.Read(poll) == nil {
 		monitor.Wake()
 		for i := range events[:n] {

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ringtail-net/ringtail/internal/base/backoff"
+	"github.com/ringtail-net/ringtail/internal/base/sched"
 )
 
 // A stage is how far a handshake has come. A later stage gets a CPU first, so that no work is
@@ -50,7 +50,7 @@ type cpuWaiter struct {
 // newCPUSlots leaves a CPU to each loop, but takes at least half of the CPUs.
 func newCPUSlots(loops int) *cpuSlots {
 	cpus := runtime.GOMAXPROCS(0)
-	return &cpuSlots{yield: new(backoff.Yielder).Yield, free: max(cpus-loops, cpus/2, 1)}
+	return &cpuSlots{yield: new(sched.Yielder).Yield, free: max(cpus-loops, cpus/2, 1)}
 }
 
 // acquire waits for a slot. It fails if ctx has ended, even if a slot is free.

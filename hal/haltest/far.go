@@ -2,12 +2,12 @@ package haltest
 
 import (
 	"fmt"
-	"runtime"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/ringtail-net/ringtail/hal"
+	"github.com/ringtail-net/ringtail/internal/base/sched"
 )
 
 // FarDevice returns a Far that uses a device at the other end. It implements [FarMeta] and io.Closer. The cleanup of
@@ -120,7 +120,7 @@ func eventually(f func() (bool, error)) error {
 			return err
 		}
 		if i < 100 { // in most cases f soon returns true
-			runtime.Gosched()
+			sched.Yield(true)
 			continue
 		}
 		time.Sleep(50 * time.Microsecond)

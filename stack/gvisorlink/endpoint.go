@@ -7,7 +7,7 @@ import (
 
 	"github.com/ringtail-net/ringtail/hal"
 	"github.com/ringtail-net/ringtail/internal/base/logqueue"
-	"github.com/ringtail-net/ringtail/internal/base/spin"
+	"github.com/ringtail-net/ringtail/internal/base/sched"
 	"github.com/ringtail-net/ringtail/stack/internal/bridge"
 	"gvisor.dev/gvisor/pkg/tcpip"
 	"gvisor.dev/gvisor/pkg/tcpip/stack"
@@ -151,7 +151,7 @@ func (e *endpoint) run() {
 // receive delivers received packets and flushes the backlog. It returns nil when the
 // link is detached, and the error if the device fails.
 func (e *endpoint) receive() error {
-	e.sleeper.(spin.Sleeper).Poller().ForOthers = true
+	e.sleeper.(sched.Sleeper).Poller().ForOthers = true
 	for {
 		more, err := e.Bridge.Receive(burst, false)
 		e.mu.Lock()

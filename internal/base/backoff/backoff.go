@@ -5,7 +5,7 @@
 //	}
 //
 // A Backoff counts attempts, not time, so an idle program pays nothing. It belongs to one
-// goroutine or lock. A [Yielder] backs off from yielding to other goroutines.
+// goroutine or lock.
 package backoff
 
 // A Backoff limits the cost of a heuristic that fails. After a failure it skips Min attempts, and

@@ -1,18 +1,4 @@
-// Package spin lets a goroutine that busy-polls keep its P, as long as enough Ps are left for the rest of the program.
-//
-//	var p spin.Poller
-//	if err := p.Begin(); err != nil {
-//		return err
-//	}
-//	defer p.End()
-//	for !poll() {
-//		p.Yield()
-//	}
-//
-// After runtime.Gosched, the garbage collector may take the P for milliseconds. A goroutine that is locked to
-// its thread also pays for two thread switches. A goroutine that only ever calls Gosched keeps the
-// runtime from checking the program's kernel sockets, so some yields wait for that check.
-package spin
+package sched
 
 import (
 	"fmt"
@@ -43,9 +29,14 @@ const yieldsPerCheck = 4096
 // takes turns on every P anyway.
 const spareProcs = 3
 
-// A Poller represents a goroutine that busy-polls, one goroutine at a time. Before Begin and after
-// End, it always yields. Only the polling goroutine may call Yield or set ForOthers, but End may be
-// called at any time.
+// A Poller lets a goroutine that busy-polls keep its P between Begin and End, as long as enough Ps
+// are left for the rest of the program. The goroutine calls Yield between two polls.
+//
+// After runtime.Gosched, the garbage collector may take the P for milliseconds. A goroutine that is
+// locked to its thread also pays for two thread switches. A goroutine that only ever calls Gosched
+// keeps the runtime from checking the program's kernel sockets, so some yields wait for that check.
+//
+// Only the polling goroutine may call Yield or set ForOthers, but End may be called at any time.
 type Poller struct {
 	// ForOthers is true while the goroutine polls on behalf of other goroutines. The Poller then
 	// always yields, because the goroutines that it has woken wait in the run queue of its own P.

@@ -1,4 +1,4 @@
-package backoff
+package sched
 
 import (
 	"runtime"
@@ -8,8 +8,8 @@ import (
 
 const (
 	// yieldBudget is how long a yield may take on average. That is far more than goroutines need to
-	// handle a few events, and far less than Go's time slice of 10 ms.
-	yieldBudget = 2 * time.Millisecond
+	// handle a few events, and far less than a time slice.
+	yieldBudget = TimeSlice / 5
 	// maxExcess is by how much yields may exceed their budget. It allows for the occasional yield during
 	// which the operating system runs another process.
 	maxExcess = 30 * time.Millisecond

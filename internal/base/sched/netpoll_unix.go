@@ -1,6 +1,6 @@
 //go:build unix
 
-package spin
+package sched
 
 import (
 	"errors"

@@ -1,6 +1,6 @@
 //go:build !unix
 
-package spin
+package sched
 
 // A netpoller does nothing on this system, whose runtime cannot wait for a pipe.
 type netpoller struct{}

@@ -1,4 +1,4 @@
-package backoff
+package sched
 
 import (
 	"testing"

@@ -1,4 +1,4 @@
-package spin
+package sched
 
 import (
 	"sync/atomic"
@@ -7,8 +7,8 @@ import (
 )
 
 // monitorSleep is the longest sleep of the runtime's monitor thread after [Monitor.Wake]. It is
-// about the delay of an ordinary preemption, which is 10 to 20 ms.
-const monitorSleep = 15 * time.Millisecond
+// about the delay of an ordinary preemption.
+const monitorSleep = TimeSlice * 3 / 2
 
 // A Monitor keeps Go's preemption working in a process that makes only raw system calls.
 //
