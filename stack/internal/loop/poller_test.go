@@ -103,7 +103,7 @@ func TestGatheringResumesAfterAPause(t *testing.T) {
 func TestReceiveFirstLeavesABurstAlone(t *testing.T) {
 	for _, inBurst := range []bool{false, true} {
 		withRig(t, func(r *rig) {
-			r.early.init(nil)
+			r.ReceivesFirst = true
 			turned := false
 			r.Lock()
 			defer r.Unlock()
