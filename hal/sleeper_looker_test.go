@@ -1,6 +1,8 @@
 package hal
 
 import (
+	"reflect"
+	"runtime"
 	"testing"
 	"time"
 )
@@ -85,5 +87,18 @@ func TestModerationLengthensPauses(t *testing.T) {
 	const gap = 50 * time.Microsecond
 	if _, pause := newEagerSleeper(t, gap, new(eagerRx)).poll(); pause != gap {
 		t.Errorf("the pause is %v, want %v", pause, gap)
+	}
+}
+
+// The goroutines that the caller has woken wait on its P, so a Wait gives that up once, although
+// enough Ps are free.
+func TestOnlyTheFirstYieldGivesUpTheP(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(16))
+	s := newEagerSleeper(t, 0, &eagerRx{isEager: true, emptySince: time.Now().Add(time.Hour), readyAt: 3 * spinPolls})
+	if err := s.Wait(time.Time{}); err != nil {
+		t.Fatal(err)
+	}
+	if yields := reflect.ValueOf(s.poller).Elem().FieldByName("yields").Uint(); yields != 1 {
+		t.Errorf("the sleeper has given up its P %d times, want 1", yields)
 	}
 }

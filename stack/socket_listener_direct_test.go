@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/contract/direct"
 	"github.com/ringtail-net/ringtail/internal/testutil/testenv"
 )
 
@@ -36,18 +37,43 @@ func acceptOne(t *testing.T, ln net.Listener) int {
 	return c.RemoteAddr().(*net.TCPAddr).Port
 }
 
+// wakeAccept makes a core wake an Accept, for the client with this port. That core is then preferred.
+func (h scriptedServer) wakeAccept(t *testing.T, ln net.Listener, port int) net.Conn {
+	accepted := make(chan net.Conn)
+	go func() { accepted <- must(ln.Accept()) }()
+	testenv.WaitUntil(t, "Accept waits", func() bool { return h.Stats().Waiting > 0 })
+	h.dev.dial(port, 7)
+	h.dev.ring = h.dev.ring[port-1:]
+	h.turnUntil("Accept is woken", func() bool { return h.Stats().Waiting == 0 })
+	return <-accepted
+}
+
+// The handlers of a core's connections then start on the P of that core's poller.
+func TestAcceptorVisitsTheCoreThatHasWokenIt(t *testing.T) {
+	const clients = 100
+	c := new(scriptedClients)
+	cfg, began := c.config(), c.now()
+	cfg.Cores = 4
+	h := c.openWith(t, cfg, manual{now: func() time.Time { return began }, yield: c.yield}) // the visit never ends
+	ln := must(h.lib.Net().Listen("tcp", ":7"))
+	coreOf := func(conn net.Conn) int {
+		t.Cleanup(func() { conn.Close() })
+		return (*private[direct.Stream](conn, "s.stream")).Core()
+	}
+	visited := coreOf(h.wakeAccept(t, ln, clients+1))
+	h.enqueue(clients)
+	for i := range 4 {
+		if core := coreOf(must(ln.Accept())); core != visited {
+			t.Errorf("accept %d is from core %d, during a visit of core %d", i, core, visited)
+		}
+	}
+}
+
 // A server that limits its connections accepts slowly, so each place that a client loses costs much time.
 func TestSlowAcceptorNeglectsNoCore(t *testing.T) {
 	const cores, clients = 4, 100
 	h, ln := listenOnCores(t, cores, TCPRingtail)
-	first := make(chan net.Conn)
-	go func() { first <- must(ln.Accept()) }() // a core wakes this Accept, and is then preferred
-	testenv.WaitUntil(t, "Accept waits", func() bool { return h.Stats().Waiting > 0 })
-	h.dev.dial(clients+1, 7)
-	h.dev.ring = h.dev.ring[clients:]
-	h.turnUntil("Accept is woken", func() bool { return h.Stats().Waiting == 0 })
-	defer (<-first).Close()
-
+	defer h.wakeAccept(t, ln, clients+1).Close()
 	h.enqueue(clients)
 	h.dev.elapsed += visitTime
 	for place := range clients {

@@ -118,23 +118,26 @@ func repeat(n int, f func()) (stop func()) {
 	}
 }
 
-// BenchmarkHeuristics reports the effects that the comment of package loop quotes. They depend on Go's
-// scheduler, so compare them after each release of Go. Each is the median of b.N runs on one P.
+// BenchmarkHeuristics reports the effects of the heuristics that the comment of package loop lists. They
+// depend on Go's scheduler, so after each release of Go compare them with the figures below. The figure
+// after "instead of" is the one without the heuristic. Each is the median of b.N runs on one P:
+//
+//	go test -run '^$' -bench Heuristics -benchtime 5x ./stack
 func BenchmarkHeuristics(b *testing.B) {
 	for _, effect := range []struct {
 		name, unit string
 		measure    func(*testing.B) float64
 	}{
-		{"echo", "segments/request", segmentsPerRequest},
-		{"yielding-writer", "segments/request", segmentsOfAYieldingWriter},
-		{"burst", "doorbells/16-requests", doorbellsPerBurst},
-		{"order", "overtaking-requests", overtakingRequests},
-		{"short-connections", "segments/connection", segmentsPerShortConnection},
-		{"fan-out", "doorbells/60-writes", doorbellsPerFanOut},
-		{"computing-goroutine", "time-slices/3200-requests", timeSlicesOfAJob},
-		{"global-run-queue", "goroutines/round", globalRunsPerRound},
-		{"watchdog", "time-slices/request", timeSlicesBeforeAReceive},
-		{"flood", "datagrams/read", datagramsPerRead},
+		{"echo", "segments/request", segmentsPerRequest},                         // 1 instead of 2 (DeferAcks)
+		{"yielding-writer", "segments/request", segmentsOfAYieldingWriter},       // 1 instead of 2
+		{"burst", "doorbells/16-requests", doorbellsPerBurst},                    // 1 instead of 16 (MayGather)
+		{"order", "overtaking-requests", overtakingRequests},                     // a few instead of 200 (ReadQuota)
+		{"short-connections", "segments/connection", segmentsPerShortConnection}, // 3 instead of 4 (runWoken)
+		{"fan-out", "doorbells/60-writes", doorbellsPerFanOut},                   // 5 instead of 60 (BatchWrite)
+		{"computing-goroutine", "time-slices/3200-requests", timeSlicesOfAJob},   // 7 instead of 45 (AddSpacers)
+		{"global-run-queue", "goroutines/round", globalRunsPerRound},             // 7 instead of 1 (yieldsPerGosched)
+		{"watchdog", "time-slices/request", timeSlicesBeforeAReceive},            // 3 instead of 30
+		{"flood", "datagrams/read", datagramsPerRead},                            // 1 instead of 400 (DeferFrames)
 	} {
 		b.Run(effect.name, func(b *testing.B) {
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))

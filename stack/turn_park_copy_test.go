@@ -213,3 +213,21 @@ func TestCopyForwardsWithinTheTurn(t *testing.T) {
 		t.Errorf("io.Copy has counted %d of %d bytes", n, sent)
 	}
 }
+
+// Forwarding wakes no goroutine, but a poller that never yields would delay the program's timers.
+func TestForwardingMakesThePollerYield(t *testing.T) {
+	c := new(scriptedClients)
+	h := c.open(t, 1)
+	conn, leaders := h.acceptClients(1)[0], c.loop.Leaders()
+	var copying sync.WaitGroup
+	defer copying.Wait()
+	defer conn.Close()
+	copying.Go(func() { io.Copy(conn, conn) })
+	testenv.WaitUntil(t, "io.Copy parks", func() bool { return private[atomic.Int64](leaders, "parked").Load() == 1 })
+	leaders.TakeWoken()
+	c.ring, c.idle = c.idle, nil
+	h.Turn()
+	if yields := leaders.TakeWoken(); len(c.idle) != 1 || !yields {
+		t.Errorf("the turn has forwarded %d requests; the poller would yield: %v", len(c.idle), yields)
+	}
+}

@@ -129,3 +129,16 @@ func TestWaiterDoesNotLeadForWokenGoroutines(t *testing.T) {
 		<-done
 	})
 }
+
+// With Punctual, no packet waits for PollerDelay, although callers have just been active.
+func TestPunctualPollerNeverStandsBy(t *testing.T) {
+	for _, punctual := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			g := New(Config{Punctual: punctual})
+			g.Touch()
+			if led, _ := g.StandBy(func() error { return nil }); led != punctual {
+				t.Errorf("Punctual: %v: the poller has led: %v", punctual, led)
+			}
+		})
+	}
+}
