@@ -104,7 +104,7 @@ func TestCoresCheckSYNCookies(t *testing.T) {
 			c.say(ack, "hello")
 			c.mustRead("hello")
 		}
-		if n := c.h.own.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 && d.Info().Queues > 1 && !c.h.own.mode.ownTCP {
+		if n := c.h.own.st.Stats().TCP.ListenOverflowSynCookieSent.Value(); n == 0 && d.Info().Queues > 1 && !c.h.own.datapath.ownTCP {
 			t.Error("no cookie was sent")
 		}
 	})

@@ -12,7 +12,7 @@ import (
 
 // withStack calls f with the core's gVisor stack, within a turn. It first turns off the paths that
 // bypass gVisor's IP layer, because f may add packet filters, or may remove an address and then
-// send. See setMode.
+// send. See setDatapath.
 func (e *engine) withStack(f func(*stack.Stack)) (err error) {
 	e.do(func() {
 		if e.closed {
@@ -20,7 +20,7 @@ func (e *engine) withStack(f func(*stack.Stack)) (err error) {
 			return
 		}
 		e.flows.Send(tcpconn.AckLater) // delayed ACKs must not pass through the filters that f adds
-		e.setMode(e.mode.inline, true)
+		e.setDatapath(e.datapath.inline, true)
 		e.routeCache.Invalidate(bridge.Routes)
 		for _, i := range e.links {
 			i.bridge.StopEarlyDemux()

@@ -132,7 +132,7 @@ func (e *engine) protocolStats(s *Stats) {
 		BadSegments:     t.InvalidSegmentsReceived.Value(),
 		BadChecksums:    t.ChecksumErrors.Value(),
 	}
-	if e.mode.ownTCP {
+	if e.datapath.ownTCP {
 		s.TCP.Implementation = TCPRingtail
 	}
 	s.IP = IPStats{
