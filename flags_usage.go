@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 )
 
 // Usage returns a function that prints a short help for fs:
@@ -14,12 +15,17 @@ import (
 // The help explains the program's own flags, --hal, --addr and --gateway, and only names the other
 // flags of [Config.RegisterAllFlags]. Package flag also prints the help after a bad value, whose
 // message the full list would scroll away. Flags may be defined before or after the call of Usage.
+//
+// If the program has called [Config.FromEnv], the help says that it reads variables too.
 func Usage(fs *flag.FlagSet) func() {
 	return func() {
-		var rare []string
+		var rare, variables []string
 		fs.VisitAll(func(f *flag.Flag) {
 			if addr, ok := f.Value.(*addrFlag); ok {
 				rare = append(rare, addr.rareFlags...)
+				if name := addr.c.flags.halVariable; name != "" {
+					variables = append(variables, name)
+				}
 			}
 		})
 		var explained flag.FlagSet
@@ -37,6 +43,9 @@ func Usage(fs *flag.FlagSet) func() {
 		}
 		explained.PrintDefaults()
 		printRareFlags(fs.Output(), rare)
+		if len(variables) > 0 {
+			fmt.Fprintf(fs.Output(), "A host's flags are also variables, such as %s.\n", strings.Join(variables, " and "))
+		}
 	}
 }
 

@@ -46,3 +46,28 @@ func TestUsageExplainsOwnAndMainFlags(t *testing.T) {
 		}
 	}
 }
+
+// "ringtail help settings" tells the operator to trust the program's help about variables.
+func TestUsageNamesOnlyVariablesThatAreRead(t *testing.T) {
+	for _, prefixes := range [][]string{nil, {""}, {"wan-"}, {"", "wan-"}} {
+		var out strings.Builder
+		fs := flag.NewFlagSet("x", flag.ContinueOnError)
+		fs.SetOutput(&out)
+		var want []string
+		for _, prefix := range []string{"", "wan-"} {
+			var c Config
+			if slices.Contains(prefixes, prefix) {
+				want = append(want, EnvName(prefix+"hal"))
+				if err := c.FromEnvWithPrefix(prefix, func(string) (string, bool) { return "", false }); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c.RegisterAllFlags(prefix, fs)
+		}
+		Usage(fs)()
+		got := regexp.MustCompile(`RINGTAIL_\w+`).FindAllString(out.String(), -1)
+		if !slices.Equal(got, want) || strings.Contains(out.String(), "variables") != (want != nil) {
+			t.Errorf("the help names the variables %q, want %q:\n%s", got, want, &out)
+		}
+	}
+}

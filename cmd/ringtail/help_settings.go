@@ -17,8 +17,11 @@ func newSettingsTopic() *cobra.Command {
 		Short: "The flags, variables and config keys of a host",
 		Long: `These settings are flags of every command that has --hal. Each is also an environment
 variable (--max-conns is RINGTAIL_MAX_CONNS), and a key of the JSON file that --config
-names. A flag overrides its variable, and a variable overrides the file. Programs of
-ringtail build read only the variables.
+names. A flag overrides its variable, and a variable overrides the file.
+
+Programs of ringtail build read only the variables. If another program's help has sent
+you here, that program has only the flags that its help names: Ringtail gives it neither
+--config nor --debug. It reads the variables only if its help says so.
 
 A size may have the unit K, M or G, or a form such as Mi or MiB; all are powers of 1024.
 A boolean is true, yes or on, or their opposite. Commas or spaces separate the items of a
