@@ -67,6 +67,7 @@ func run(ctx context.Context, args []string, out io.Writer, dial dialFunc) error
 		return err
 	}
 	cfg.RegisterAllFlags("", fs)
+	fs.Usage = ringtail.Usage(fs)
 	fs.Parse(args)
 	host, err := ringtail.Open(cfg)
 	if err != nil {

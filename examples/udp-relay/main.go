@@ -43,6 +43,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	cfg.RegisterAllFlags("", fs)
+	fs.Usage = ringtail.Usage(fs)
 	fs.Parse(args)
 	switch {
 	case !to.IsValid():

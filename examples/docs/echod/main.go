@@ -14,6 +14,7 @@ import (
 func main() {
 	var cfg ringtail.Config
 	cfg.RegisterAllFlags("", flag.CommandLine) // --hal, --addr, --cores and others
+	flag.Usage = ringtail.Usage(flag.CommandLine)
 	flag.Parse()
 	host, err := ringtail.Open(cfg)
 	if err != nil {

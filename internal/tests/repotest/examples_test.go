@@ -4,6 +4,7 @@ import (
 	"go/doc"
 	"go/parser"
 	"go/token"
+	"strings"
 	"testing"
 )
 
@@ -25,6 +26,23 @@ func TestExamplesAreWholePrograms(t *testing.T) {
 			if example.Play == nil {
 				t.Errorf("%s: Example%s uses a name from another file, which its readers cannot see", f.name, example.Name)
 			}
+		}
+	}
+	if found == 0 {
+		t.Error("no example was found: the check reads nothing")
+	}
+}
+
+// TestExamplesHaveAShortHelp checks the programs that users copy.
+func TestExamplesHaveAShortHelp(t *testing.T) {
+	found := 0
+	for _, f := range repo(t).files {
+		code := string(f.data)
+		if f.test || !strings.HasPrefix(f.name, "examples/") || !strings.Contains(code, ".RegisterAllFlags(") {
+			continue
+		}
+		if found++; !strings.Contains(code, ".Usage = ringtail.Usage(") {
+			t.Errorf("%s: the host's flags bury the program's own in its help: use ringtail.Usage", f.name)
 		}
 	}
 	if found == 0 {
