@@ -100,6 +100,17 @@ func (s *socket) WriteTo(p []byte, to netip.AddrPort, from netip.Addr, when dire
 	return half.direct.WriteTo(p, to, from, when)
 }
 
+var _ direct.PacketReader = (*socket)(nil)
+
+// ReadFrom implements direct.PacketReader.
+func (s *socket) ReadFrom(p []byte, needsTo bool) (size int, from netip.AddrPort, to netip.Addr, ok bool) {
+	half := s.udp.half.Load()
+	if half == nil || s.udp.ordered.Load() > 0 || !half.use() {
+		return 0, from, to, false
+	}
+	return half.direct.ReadFrom(p, needsTo)
+}
+
 // setUpDatagram is the job for an op of datagramNeedsSetup, or for an op behind a connect.
 func (s *socket) setUpDatagram(op *api.Op) {
 	var err error
