@@ -20,9 +20,10 @@ type segmentBatch struct {
 
 var segmentBatches = sync.Pool{New: func() any { return new(segmentBatch) }}
 
-// sendSegments sends p as datagrams of size bytes, of which the last may be shorter. The host combines
-// them into one GSO packet if the device supports that.
-func (s *socket) sendSegments(p []byte, size int, to netip.AddrPort, from netip.Addr) (int, error) {
+// sendSegments sends p as datagrams of control.segmentSize bytes, of which the last may be shorter.
+// The host combines them into one GSO packet if the device supports that.
+func (c *hostPacketConn) sendSegments(p []byte, control *sendControl, to netip.AddrPort) (int, error) {
+	size := control.segmentSize
 	if len(p) > size*maxSegments {
 		return 0, syscall.EINVAL
 	}
@@ -30,10 +31,10 @@ func (s *socket) sendSegments(p []byte, size int, to netip.AddrPort, from netip.
 	count := 0
 	for segment := range slices.Chunk(p, size) {
 		b.buffers[count] = segment
-		b.messages[count] = api.Message{Buffers: b.buffers[count : count+1], Addr: to, Local: from}
+		b.messages[count] = api.Message{Buffers: b.buffers[count : count+1], Addr: to, Local: control.from}
 		count++
 	}
-	sent, err := s.packets.WriteBatch(b.messages[:count])
+	sent, err := c.WriteBatch(b.messages[:count])
 	clear(b.buffers[:count])
 	segmentBatches.Put(b)
 	return min(sent*size, len(p)), err

@@ -50,7 +50,7 @@ type clientKey struct {
 	is4         bool
 }
 
-func keyOf(c sharedaddr.Client) clientKey {
+func keyOf(c *sharedaddr.Client) clientKey {
 	return clientKey{c.Peer.As16(), c.Port.At.Addr().As16(), c.Port.At.Port(), c.Port.Proto, c.Peer.Is4()}
 }
 

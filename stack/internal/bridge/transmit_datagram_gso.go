@@ -33,7 +33,8 @@ const (
 // the device is full, so that the number of frames that the device lends bounds the queued bytes.
 func (t *transmitter) openLast(e *envelope, size int) {
 	if t.offloads&hal.USO != 0 && t.maxChain == 1 && t.err == nil && !t.refused {
-		t.open = openPacket{envelope: *e, frames: len(t.out), size: size, datagrams: 1}
+		o := &t.open // a literal would enlarge the frame of SendNext
+		o.envelope, o.frames, o.size, o.datagrams = *e, len(t.out), size, 1
 	}
 }
 
