@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 )
@@ -45,16 +44,6 @@ func exampleOnDPDK(example string, only []string, args ...string) Peer {
 func Other(name, command string) Peer {
 	// The shell waits for a line, so that its children are in the server's control group.
 	return Peer{Name: name, Net: true, Cable: Memif, C: []string{"sh", "-c", "read _; " + command}}
-}
-
-// BusyPolling returns p with a host that never sleeps, if p is Ringtail on the cable Memif.
-// It returns any other peer unchanged.
-func (p Peer) BusyPolling() Peer {
-	if p.Cable == Memif && p.Words != nil {
-		p.Words = slices.Clone(p.Words)
-		p.Words[1] += "&wait=spin"
-	}
-	return p
 }
 
 // socket returns the path of the socket of the cable Memif.
