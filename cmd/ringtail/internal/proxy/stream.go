@@ -2,11 +2,10 @@ package proxy
 
 import (
 	"context"
-	"errors"
 	"net"
-	"syscall"
 	"time"
 
+	"github.com/ringtail-net/ringtail/cmd/ringtail/internal/accepterr"
 	"github.com/ringtail-net/ringtail/gateway"
 )
 
@@ -26,7 +25,7 @@ type stream struct {
 func (p *Proxy) accept(ln net.Listener, count *counters, serve func(*stream) error) error {
 	for {
 		conn, err := ln.Accept()
-		if isTemporary(err) {
+		if accepterr.IsTemporary(err) {
 			if failures := p.acceptFailed.Add(time.Now(), 1); failures > 0 {
 				p.cfg.Logger.Warn("a connection could not be accepted", "at", count.listen, "count", failures, "err", err)
 			}
@@ -58,19 +57,6 @@ func (p *Proxy) accept(ln net.Listener, count *counters, serve func(*stream) err
 			s.end(serve(s))
 		})
 	}
-}
-
-// isTemporary reports whether the next accept can succeed after err.
-func isTemporary(err error) bool {
-	if errors.Is(err, syscall.ENETDOWN) { // it lasts, and may wrap any error of the device
-		return false
-	}
-	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
 }
 
 func (s *stream) begin() bool {

@@ -224,9 +224,3 @@ func TestAnswerBeforeReset(t *testing.T) {
 		}
 	}
 }
-
-func TestLostDeviceIsNotTemporary(t *testing.T) {
-	if isTemporary(errors.Join(syscall.ENETDOWN, syscall.ENOMEM)) {
-		t.Error("the accept would be repeated forever")
-	}
-}
