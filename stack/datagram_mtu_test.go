@@ -164,7 +164,7 @@ func (d *kernelDevice) SharedAddr() sharedaddr.Device                   { return
 func (d *kernelDevice) Routes() sharedaddr.Routes                       { return d }
 func (d *kernelDevice) Join(j sharedaddr.Joiner) error                  { return j.JoinKernel(d) }
 func (d *kernelDevice) KernelInterface() int                            { return 2 }
-func (d *kernelDevice) SetPorts([]sharedaddr.Port) error                { return nil }
+func (d *kernelDevice) SetPorts([]netip.AddrPort) error                 { return nil }
 func (d *kernelDevice) Known(sharedaddr.Client) (sharedaddr.Path, bool) { return d.path, true }
 func (d *kernelDevice) Use(sharedaddr.Client) (sharedaddr.Path, bool)   { return d.path, true }
 func (d *kernelDevice) Find(sharedaddr.Client) (sharedaddr.Path, error) { return d.path, nil }

@@ -89,7 +89,7 @@ func TestPortsWithoutAddressTakeNoRoom(t *testing.T) {
 	shared := sharedRules{addrs: []netip.Addr{four}}
 	for port := range uint16(3000) {
 		for _, addr := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
-			shared.ports = append(shared.ports, sharedaddr.Port{Proto: unix.IPPROTO_TCP, At: netip.AddrPortFrom(addr, port)})
+			shared.ports = append(shared.ports, netip.AddrPortFrom(addr, port))
 		}
 	}
 	if n := len(filterRules{shared: &shared}.compile()); n > unix.BPF_MAXINSNS {

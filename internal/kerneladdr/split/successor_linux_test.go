@@ -2,6 +2,7 @@ package split_test
 
 import (
 	"net"
+	"net/netip"
 	"os/exec"
 	"testing"
 	"time"
@@ -74,7 +75,7 @@ type pausingTap struct {
 
 func (p pausingTap) Join(j sharedaddr.Joiner) error { return j.JoinKernel(p) }
 
-func (p pausingTap) SetPorts(ports []sharedaddr.Port) error {
+func (p pausingTap) SetPorts(ports []netip.AddrPort) error {
 	p.pause()
 	return p.Tap.SetPorts(ports)
 }

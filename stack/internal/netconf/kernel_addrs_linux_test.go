@@ -119,9 +119,8 @@ func (p *pod) serve(driver string) *stack.Host {
 	t.Cleanup(func() { kernelTCP.Close() })
 	shared, _ := sharedaddr.Of(dev)
 	p.routes = shared.Routes()
-	var ports []sharedaddr.Port
-	for _, at := range []netip.AddrPort{netip.MustParseAddrPort("0.0.0.0:7"), netip.MustParseAddrPort("[::]:7")} {
-		ports = append(ports, sharedaddr.Port{Proto: 6, At: at})
+	ports := []netip.AddrPort{netip.MustParseAddrPort("0.0.0.0:7"), netip.MustParseAddrPort("[::]:7")}
+	for _, at := range ports {
 		if bypass, ok := shared.(sharedaddr.Bypass); ok {
 			if err := bypass.AddUDPPort(at); err != nil {
 				t.Fatal(err)
