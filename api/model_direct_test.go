@@ -82,7 +82,7 @@ func (h *modelHost) spyOn(qd api.QD) {
 	})
 }
 
-func (s *spy) Hold() direct.Held {
+func (s *spy) Hold() direct.Locker {
 	s.host.holder = s.qd
 	return s.Stream.Hold()
 }

@@ -20,7 +20,7 @@ type parkingStub struct {
 
 func (p *parkingStub) DirectParts() direct.Parts { return direct.Parts{Transport: p, Parks: true} }
 func (p *parkingStub) EndRead()                  {}
-func (p *parkingStub) Hold() direct.Held         { p.holds++; return nil }
+func (p *parkingStub) Hold() direct.Locker       { p.holds++; return nil }
 
 func (p *parkingStub) Submit(op *api.Op) {
 	if op.Kind != api.KindSocket {

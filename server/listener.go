@@ -142,6 +142,6 @@ func (l *loop) acceptDirect(ln *listener) (isDirect bool) {
 	core.Lock()
 	defer core.ExitOnPanic()
 	isDirect = friend.Of(l.lib.Net()).AcceptHeld(ln.qd, core, room, adopt)
-	core.Unlock()
+	core.Release(direct.Now)
 	return isDirect
 }

@@ -43,7 +43,7 @@ func TestCallHeld(t *testing.T) {
 			declined := s.CallHeld(test.calls, &p, new(callersRead), when)
 			hasRung, waits := len(got) > 0, s.flow.HasReader()
 			s.conn.finPending = false
-			core.Unlock()
+			core.Release(direct.Now)
 			if declined != test.declined || len(got) != min(int(test.want), 1) || len(got) > 0 && got[0] != test.want {
 				t.Errorf("%s: the calls %b were declined, and the segments are %v", name, declined, got)
 			}
@@ -108,7 +108,7 @@ func TestCallHeldLeavesOtherAcksPending(t *testing.T) {
 	core := s.Locker()
 	core.Lock()
 	s.CallHeld(direct.Send, &p, nil, direct.Now)
-	core.Unlock()
+	core.Release(direct.Now)
 	if !h.own.flows.HasPendingAcks() || !c.loop.Has(loop.DeferredAcks) {
 		t.Errorf("an ACK is pending: %v, and a turn will send it: %v", h.own.flows.HasPendingAcks(), c.loop.Has(loop.DeferredAcks))
 	}
