@@ -145,7 +145,7 @@ func TestLastWordsAreNotClosedLater(t *testing.T) {
 	for _, words := range []string{"", "bye"} {
 		h, _ := openLastWords(t, TCPRingtail)
 		s := h.connect(t).(*socket)
-		s.Write([]byte(words), direct.Soon)
+		s.Write([]byte(words), direct.Soon, false)
 		h.dev.loop.Do(func() {
 			if closed := s.CloseHeld(direct.Soon); closed != (words == "") {
 				t.Errorf("after a write of %q, CloseHeld returns %v", words, closed)

@@ -97,7 +97,7 @@ func TestLastAcksOfDialsDoNotPileUp(t *testing.T) {
 func TestNewSocketNeedsNoTurn(t *testing.T) {
 	c := newTestPeer(t, Config{}, "IPv4")
 	c.h.own.loop.AllowDeferring(true) // as on a host with the machine's clock
-	c.s.Write([]byte("deferred"), direct.Later)
+	c.s.Write([]byte("deferred"), direct.Later, false)
 	socket := submit(c.h, api.Request{Kind: api.KindSocket, Network: api.TCP})
 	if c.deliver(); c.sent() > 0 {
 		t.Error("the new socket has flushed another connection's write")
