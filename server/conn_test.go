@@ -17,7 +17,7 @@ func TestLateWorkDoesNotReachTheNextConnection(t *testing.T) {
 		"wake":     (*Conn).Wake,
 		"abort":    func(c *Conn) { c.Abort(nil) },
 		"call":     func(c *Conn) { c.request(callPop) },
-		"arrival":  func(c *Conn) { (*reader)(c).Alloc(minSegment) },
+		"arrival":  func(c *Conn) { (*reader)(c).Extend(minSegment) },
 		"sweep":    func(c *Conn) { c.loop.idleSweep.left = []*Conn{c} },
 		"pipeline": func(c *Conn) { c.handle(popped(strings.Repeat("x", 2*requestsPerTurn))) },
 	} {

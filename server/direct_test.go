@@ -22,9 +22,9 @@ import (
 type script struct {
 	*Conn
 	log      []string
-	declines calls            // of the next batch
-	reader   direct.Reader    // of the pending direct pop
-	ops      []api.Submission // pending
+	declines calls             // of the next batch
+	reader   direct.LoopReader // of the pending direct pop
+	ops      []api.Submission  // pending
 }
 
 func (s *script) note(a ...any) { s.log = append(s.log, fmt.Sprintln(a...)) }
@@ -38,7 +38,7 @@ type scriptedStream struct {
 func (scriptedStream) UnreadHeld() int   { return 0 }
 func (scriptedStream) IsAckedHeld() bool { return false }
 
-func (stream scriptedStream) CallHeld(c calls, p *[]byte, r direct.Reader, _ direct.When) (declined calls) {
+func (stream scriptedStream) CallHeld(c calls, p *[]byte, r direct.LoopReader, _ direct.When) (declined calls) {
 	s := stream.script
 	declined, s.declines = c&s.declines, 0
 	s.note("calls", c, declined, len(*p), crc32.ChecksumIEEE(*p))
@@ -72,9 +72,9 @@ func (s *script) send(text string) {
 	case r == nil:
 		s.complete(api.Completion{Op: api.OpPop, SGA: api.SGAOf([]byte(text)), EOF: text == ""})
 	case text == "":
-		r.(direct.EOFReader).ReachedEOF()
+		r.End(true)
 	default:
-		r.Filled(copy(r.Alloc(len(text)), text))
+		copy(r.Extend(len(text)), text)
 	}
 	s.reader = nil
 	s.loop.direct.handleArrivals(false)
@@ -207,5 +207,19 @@ func TestShortcutsChangeNothingInRandomTraffic(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// A segment in several frames must reach the handler as one request, up to the size of a direct pop.
+func TestPiecesOfASegmentMakeOneArrival(t *testing.T) {
+	l := newTestLoop(t)
+	l.direct.inTurn = true
+	a, b := (*reader)(l.addTestConn()), (*reader)(l.addTestConn())
+	copy(a.Extend(3), "one")
+	copy(a.Extend(3), "two")
+	b.Extend(1)
+	b.Extend(shortBytes)
+	if got := l.direct.arrived; len(got) != 2 || string(got[0].data) != "onetwo" || len(got[1].data) != shortBytes {
+		t.Errorf("%d arrivals, of which the first has %q", len(got), got[0].data)
 	}
 }

@@ -9,6 +9,11 @@ import (
 	"gvisor.dev/gvisor/pkg/tcpip/header"
 )
 
+// An idleReader is a direct.LoopReader that expects no bytes.
+type idleReader struct{ direct.LoopReader }
+
+func (idleReader) End(bool) {}
+
 // Each call could take the shortcut for a message, as far as TCP can tell.
 func TestCallHeld(t *testing.T) {
 	const response = header.TCPFlagAck | header.TCPFlagPsh
@@ -40,7 +45,7 @@ func TestCallHeld(t *testing.T) {
 			core, p := s.Locker(), []byte("response")
 			core.Lock()
 			test.prepare(s)
-			declined := s.CallHeld(test.calls, &p, new(callersRead), when)
+			declined := s.CallHeld(test.calls, &p, idleReader{}, when)
 			hasRung, waits := len(got) > 0, s.flow.HasReader()
 			s.conn.finPending = false
 			core.Release(direct.Now)

@@ -8,10 +8,8 @@ import (
 
 // recovery holds the state of loss detection and loss recovery.
 type recovery struct {
-	state   recoveryState
-	mayUndo bool  // the last recovery may still prove spurious
-	from    int64 // SND.UNA when the last recovery began
-	until   int64 // the recovery ends when this position is acknowledged (RecoveryPoint)
+	from  int64 // SND.UNA when the last recovery began
+	until int64 // the recovery ends when this position is acknowledged (RecoveryPoint)
 
 	// RACK (RFC 8985, section 6). The RACK segment is the most recently sent segment that was
 	// delivered.
@@ -22,6 +20,9 @@ type recovery struct {
 	windowUntil   int64         // DSACKs do not enlarge reorderWindow until SND.UNA gets here
 	windowLife    uint8         // recoveries left until reorderWindow is reset
 	reorders      bool          // the path has reordered segments (RACK.reordering_seen)
+
+	state   recoveryState
+	mayUndo bool // the last recovery may still prove spurious
 
 	// The tail loss probe (RFC 8985, section 7).
 	probeDue bool  // the next segment is a probe, which may exceed the congestion window

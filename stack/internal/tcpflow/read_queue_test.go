@@ -17,6 +17,18 @@ func newRead(n int) *opReader {
 	return &opReader{Request: api.Request{Bufs: [][]byte{make([]byte, n)}}, Done: func(*api.Op) {}}
 }
 
+// A loopRead is a direct.LoopReader for up to room bytes.
+type loopRead struct {
+	direct.LoopReader
+	room int
+}
+
+func (r *loopRead) Extend(n int) []byte {
+	n = min(n, r.room)
+	r.room -= n
+	return make([]byte, n)
+}
+
 // send writes n bytes, and lets a millisecond pass after they have arrived.
 func (r *rig) send(client *socket, n int) {
 	client.write(make([]byte, n))
@@ -114,7 +126,7 @@ func TestBytesWaitOnce(t *testing.T) {
 		"the rest of an eager read": {
 			prepare: func(r *rig, client, server *socket, saturate func()) {
 				saturate()
-				server.BeginEagerRead(newRead(5))
+				server.BeginLoopRead(&loopRead{room: 5})
 				r.send(client, 10)
 			},
 		},
@@ -130,7 +142,7 @@ func TestBytesWaitOnce(t *testing.T) {
 		"the request after an eager read": {
 			prepare: func(r *rig, client, server *socket, saturate func()) {
 				saturate()
-				server.BeginEagerRead(newRead(10))
+				server.BeginLoopRead(&loopRead{room: 10})
 				r.send(client, 10)
 				r.send(client, 10)
 			},
