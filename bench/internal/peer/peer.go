@@ -75,7 +75,7 @@ func (p Peer) Does(w workload.Workload) bool {
 	if isCache := w.Service == workload.Cache; isCache || p.Cache {
 		return isCache == p.Cache
 	}
-	if p.Unchanged && (w.Service == "grpc" || w.Service == "dns") { // only the main program links them
+	if p.Unchanged && w.Service == "grpc" { // only the main program links it
 		return false
 	}
 	if p.Only == nil && (w.Name == workload.Feed || w.Name == workload.Heap) {

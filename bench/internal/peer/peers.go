@@ -20,6 +20,10 @@ var Base = []Peer{
 		Name: "ours-packet-build-own", Net: true, Cable: Veth, Offloads: true, Unchanged: true,
 		Env: []string{"RINGTAIL_HAL=packet:{if}", "RINGTAIL_ADDR={addr}", "RINGTAIL_NO_ADDRESS_CHECK=true"},
 	},
+	{
+		Name: "ours-afxdp-build", Net: true, Kernel: true, Cable: Veth, Offloads: true, Unchanged: true,
+		Env: []string{"RINGTAIL_HAL=afxdp:{if}?ignore-firewall", "RINGTAIL_ADDR=kernel"},
+	},
 	{Name: "ours-kernel", Kernel: true, Cable: Veth, Offloads: true, Words: []string{"queue", "kernel:", "{addr}"}},
 	{Name: "ours-tap", Cable: Made, Offloads: true, Words: []string{"queue", "tap:{if}?host={host}", "{addr}"}},
 	{Name: "ours-packet", Cable: Veth, Offloads: true, Words: []string{"queue", "packet:{if}", "{addr}"}},

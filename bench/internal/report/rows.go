@@ -9,6 +9,7 @@ const (
 	goHeap     = "kernel-go-heap"
 	build      = "ours-packet-build"
 	buildOwn   = "ours-packet-build-own"
+	xdpBuild   = "ours-afxdp-build"
 	shared     = "ours-packet-shared"
 	xdp        = "ours-afxdp"
 	xdpNet     = "ours-afxdp-net"
@@ -166,6 +167,7 @@ var Rows = []Row{
 	{"net/http, a connection for each request" + byBuild, Key{build, goBuild, "close", workload.Rate}, unchanged},
 	{"WebSocket fan-out to 2,000 connections" + byBuild, Key{build, goBuild, "fan-out", workload.Rate}, unlisted},
 	{"quic-go, download, on an address of its own" + byBuild, Key{buildOwn, goBuild, "quic-down", workload.Rate}, unlisted},
+	{"miekg/dns, on an address of its own" + byBuild, Key{buildOwn, goBuild, "dns", workload.Rate}, unchanged},
 
 	{"http.FileServer, 16 KB" + byBuild, Key{build, goBuild, "file-16k", workload.Rate}, unlisted},
 	{"http.FileServer, 1 MB" + byBuild, Key{build, goBuild, "file-1m", workload.Rate}, unchanged},
@@ -179,6 +181,7 @@ var Rows = []Row{
 	{"net/http, responses of 1 MB, AF_XDP, `gso=on`", Key{xdpGSONet, goNet, "page-1m", workload.Rate}, onXDP},
 	{"UDP echo: round trip, AF_XDP, `--addr kernel`", Key{xdpShared, goNet, "udp-rtt", workload.P50}, onXDP},
 	{"miekg/dns, AF_XDP, `--addr kernel`", Key{xdpShared, goNet, "dns", workload.Rate}, onXDP},
+	{"miekg/dns, AF_XDP, `--addr kernel`, `ringtail build`", Key{xdpBuild, goBuild, "dns", workload.Rate}, onXDP},
 	{"net/http beside a computing goroutine, AF_XDP", Key{xdpNet, goNet, "busy", workload.Rate}, unlisted},
 	{"net/http, HTTP/2, packet socket", Key{packetNet, goNet, "h2", workload.Rate}, unlisted},
 	{"gRPC, packet socket", Key{packetNet, goNet, "grpc", workload.Rate}, unlisted},

@@ -43,6 +43,7 @@ var Services = map[string]Service{
 	"relay":    serveRelay,
 	"balancer": serveBalancer,
 	"quic":     serveQUIC,
+	"dns":      serveDNS,
 }
 
 // Net serves on a NetAPI until the end of in. The first line of in has the name of one of the

@@ -1,20 +1,14 @@
-package main
+package serve
 
-import (
-	"github.com/miekg/dns"
-
-	"github.com/ringtail-net/ringtail/bench/internal/serve"
-)
-
-func init() { serve.Services["dns"] = serveDNS }
+import "github.com/miekg/dns"
 
 // serveDNS answers every query with one A record, by miekg/dns over UDP.
-func serveDNS(f serve.NetAPI, _ string) error {
+func serveDNS(f NetAPI, _ string) error {
 	record, err := dns.NewRR("www.sample.test. 60 IN A 192.0.2.1")
 	if err != nil {
 		return err
 	}
-	pc, err := f.ListenPacket(serve.DNSPort)
+	pc, err := f.ListenPacket(DNSPort)
 	if err != nil {
 		return err
 	}
