@@ -79,7 +79,7 @@ func TestWriteBufferLimitsWaitingDatagrams(t *testing.T) {
 					ok(t, a, api.Request{Kind: api.KindOption, Sock: s, Opt: api.WriteBuffer(test.buffer)})
 				}
 				if test.slow {
-					leaveFastPath(t, a, s)
+					leaveFastPath(s)
 				}
 
 				dev.refuses.Store(true)

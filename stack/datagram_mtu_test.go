@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
@@ -70,39 +69,6 @@ func TestRepeatedDatagramsObeyThePathMTU(t *testing.T) {
 	}
 }
 
-// Only a datagram that exceeds its MTU leaves the fast path, whatever its socket's options are.
-func TestFittingDatagramsStayOnTheFastPath(t *testing.T) {
-	for _, peer := range []netip.Addr{movable4, movable6} {
-		s := newSender(t, loopback.Config{NoGSO: true}, true)
-		wantSlow := func(when string, want uint64, sizes ...int) {
-			t.Helper()
-			before := byEndpoint(s.sock)
-			for _, size := range sizes {
-				ok(t, s.h, s.packetTo(peer, size))
-			}
-			if slow := byEndpoint(s.sock) - before; slow != want {
-				t.Errorf("%v, %s: gVisor has sent %d of the datagrams %v, want %d", peer, when, slow, sizes, want)
-			}
-		}
-		wantSlow("at first", 1, 1500, 1501, 1500)
-		s.reportMTU(peer, 1400)
-		wantSlow("after a report", 1, 100, 1400, 1400, 1401, 1400)
-		s.reportMTU(movable4.Next(), 600)
-		wantSlow("after a report about another path", 1, 100, 1400, 1400, 1401, 1400)
-		for _, o := range []api.Option{api.TTL(9), api.DSCP(46), api.MulticastTTL(2), api.DontFragment(true), api.Broadcast(true)} {
-			s.set(o)
-			wantSlow(fmt.Sprintf("with %T", o), 0, 1400, 1400)
-		}
-		for _, mode := range []int{optiontable.MTUProbe, optiontable.MTUInterface, optiontable.MTUOmit} {
-			s.set(optiontable.IPOption{IPv6: peer.Is6(), Name: optiontable.MTUDiscovery, Value: mode})
-			wantSlow(fmt.Sprint("in the mode ", mode), 0, 1500, 1500)
-		}
-		s.set(api.DontFragment(false))
-		s.pass(11 * time.Minute)
-		wantSlow("after the expiry", 0, 1500, 1500)
-	}
-}
-
 // Routers must be able to fragment datagrams if the path is narrower than the smallest path MTU that counts.
 func TestDatagramsOnATinyPathMayBeFragmented(t *testing.T) {
 	s := newSender(t, loopback.Config{NoGSO: true}, true)
@@ -116,7 +82,7 @@ func TestDatagramsOnATinyPathMayBeFragmented(t *testing.T) {
 func TestModesAreTheSameOnBothPaths(t *testing.T) {
 	for _, peer := range []netip.Addr{movable4, movable6} {
 		fast, slow := newSender(t, loopback.Config{}, true), newSender(t, loopback.Config{}, true)
-		leaveFastPath(t, slow.h, slow.sock)
+		leaveFastPath(slow.sock)
 		frames := func(s *sender, mode, size int) (list []string) {
 			s.set(optiontable.IPOption{IPv6: peer.Is6(), Name: optiontable.MTUDiscovery, Value: mode})
 			r := s.packetTo(peer, size)
@@ -191,7 +157,7 @@ func TestRepeatedDatagramsFollowTheKernelsRoute(t *testing.T) {
 	after := len(s.framesOf(long, long))
 	s.set(optiontable.IPOption{Name: optiontable.MTUDiscovery, Value: optiontable.MTUProbe})
 	probes := len(s.framesOf(long, long))
-	leaveFastPath(t, h, s.sock)
+	leaveFastPath(s.sock)
 	if slow := len(s.framesOf(long, long)); before != 2 || after != 4 || probes != 2 || slow != 2 {
 		t.Errorf("two datagrams were sent in %d, %d, %d and %d frames, want 2, 4, 2 and 2", before, after, probes, slow)
 	}

@@ -31,9 +31,13 @@ type sender struct {
 
 // newSender returns a sender. With defers it defers writes like a host outside of a simulation.
 func newSender(t *testing.T, wire loopback.Config, defers bool) *sender {
+	return newSenderWith(t, Config{}, wire, defers)
+}
+
+func newSenderWith(t *testing.T, cfg Config, wire loopback.Config, defers bool) *sender {
 	wire.MAC = hal.MAC{2, 0, 0, 0, 0, 1}
 	s := &sender{world: newWorldOn(t, 1, wire)}
-	h := s.open(Config{}, Interface{
+	h := s.open(cfg, Interface{
 		Addrs:     []netip.Prefix{netip.PrefixFrom(host4, 24), netip.PrefixFrom(host6, 64)},
 		Neighbors: []Neighbor{{movable4, routerMAC}, {movable4.Next(), routerMAC}, {movable6, routerMAC}},
 	})
@@ -292,7 +296,7 @@ func TestJoinedDatagramsEqualSingleOnes(t *testing.T) {
 func writeRandomDatagrams(t *testing.T, seed uint64, defers bool) *sender {
 	s, rng := newSender(t, loopback.Config{}, defers), rand.New(rand.NewPCG(seed, 0))
 	socks := []api.Socket{s.sock, listen(t, s.h, api.UDP, "[::]:98"), listen(t, s.h, api.UDP, "[::]:97")}
-	leaveFastPath(t, s.h, socks[2])
+	leaveFastPath(socks[2])
 	sock, peer, port, size := s.sock, movable4, uint16(7), 1400
 	for range 60 {
 		var ops []*api.Op

@@ -35,7 +35,7 @@ func newRecordedReads(t *testing.T, local, peer string) (*recordedReads, []byte)
 	must(t, ep.Bind(tcpip.FullAddress{Port: 7}))
 	r.socket = ep.(stack.TransportEndpoint)
 	r.bridge.Attach(discardStack{})
-	r.bridge.receiver.demux = earlyDemux{stack: r.st, enabled: true, nic: 1, stats: r.st.Stats().IP}
+	r.bridge.receiver.demux = earlyDemux{stack: r.st, nic: 1, stats: r.st.Stats().IP}
 	r.bridge.SetDatagramReads(r)
 	r.bridge.admission.admit = func(h *offload.Headers) string { return []string{"", "odd"}[h.SrcPort%2] }
 
