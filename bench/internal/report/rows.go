@@ -181,7 +181,7 @@ var Rows = []Row{
 	{"net/http, responses of 1 MB, AF_XDP, `gso=on`", Key{xdpGSONet, goNet, "page-1m", workload.Rate}, onXDP},
 	{"UDP echo: round trip, AF_XDP, `--addr kernel`", Key{xdpShared, goNet, "udp-rtt", workload.P50}, onXDP},
 	{"miekg/dns, AF_XDP, `--addr kernel`", Key{xdpShared, goNet, "dns", workload.Rate}, onXDP},
-	{"miekg/dns, AF_XDP, `--addr kernel`, `ringtail build`", Key{xdpBuild, goBuild, "dns", workload.Rate}, onXDP},
+	{"miekg/dns, AF_XDP, `--addr kernel`, `ringtail build`", Key{xdpBuild, goBuild, "dns", workload.Rate}, unlisted},
 	{"net/http beside a computing goroutine, AF_XDP", Key{xdpNet, goNet, "busy", workload.Rate}, unlisted},
 	{"net/http, HTTP/2, packet socket", Key{packetNet, goNet, "h2", workload.Rate}, unlisted},
 	{"gRPC, packet socket", Key{packetNet, goNet, "grpc", workload.Rate}, unlisted},
