@@ -66,7 +66,7 @@ const (
 	asMessage                  // the destination and the source
 )
 
-// write is like socket.writeDirect, but sends a datagram, and falls back to an op.
+// write is like Conn.Write, but sends a datagram.
 func (c *PacketConn) write(p []byte, to netip.AddrPort, from netip.Addr, kind writeKind) (int, error) {
 	if c.likeGonet && kind == toAddress {
 		to = netip.AddrPortFrom(to.Addr().WithZone(""), to.Port())

@@ -55,7 +55,7 @@ func (q *txQueue) Alloc(fs []hal.Frame, size int) (int, error) {
 		ref := q.pool.get(lent)
 		part := min(size, q.payload())
 		size -= part
-		fs[i] = hal.NewFrame(q.pool.chunk(ref)[q.meta:], headroom, part, ref)
+		fs[i].Lend(q.pool.chunk(ref)[q.meta:], headroom, part, ref)
 		fs[i].More = i < n-1
 	}
 	return n, nil

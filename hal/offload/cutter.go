@@ -59,14 +59,15 @@ func (c *Cutter) Reset(packet [][]byte, m hal.Meta, offloads hal.Offload) error 
 	todo := jobCopy
 	switch {
 	case m.GSO != hal.GSONone:
-		h, err := Parse(packet[0])
+		h := &c.seg.headers // copies would deepen the stack of a handler's write
+		err := h.Parse(packet[0])
 		if err != nil {
 			return err
 		}
 		c.seg.isTunnel = h.Proto == iphdr.UDP && !h.Fragment && int(m.CsumStart) > h.Payload
 		if c.seg.isTunnel {
-			c.seg.outer, offloads = h, 0
-			h, err = parseInner(packet[0], size, &c.seg.outer, m)
+			offloads = 0
+			err = c.seg.enterTunnel(packet[0], size, m)
 		} else {
 			err = h.checkGSOHeaders(packet[0], size, m)
 		}
@@ -76,7 +77,7 @@ func (c *Cutter) Reset(packet [][]byte, m hal.Meta, offloads hal.Offload) error 
 		m.HdrLen = uint16(h.Payload)
 		if !offloads.Carries(m) {
 			todo = jobCut
-			c.seg.reset(packet[0], h, m, offloads)
+			c.seg.reset(packet[0], m, offloads)
 		}
 	case !offloads.Carries(m):
 		todo = jobFinish

@@ -20,6 +20,8 @@ const (
 // segments is the template for the segments of a GSO packet: the headers with all fields that
 // change set to zero, the sums over them, and the values for the next segment.
 type segments struct {
+	headers Headers // of the GSO packet
+
 	head    [hal.Contiguous]byte
 	headLen int // Ethernet, IP and transport
 	l3, l4  int
@@ -41,7 +43,8 @@ type segments struct {
 }
 
 // reset makes the template for a GSO packet that checkGSOHeaders has accepted.
-func (g *segments) reset(first []byte, h Headers, m hal.Meta, offloads hal.Offload) {
+func (g *segments) reset(first []byte, m hal.Meta, offloads hal.Offload) {
+	h := &g.headers
 	g.headLen, g.l3, g.l4 = h.Payload, h.L3, h.L4
 	g.version, g.udp, g.size = h.Version, h.Proto == iphdr.UDP, int(m.GSOSize)
 	g.meta = hal.Meta{}

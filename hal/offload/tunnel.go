@@ -30,6 +30,16 @@ func completeInner(packet []byte, m hal.Meta) hal.Meta {
 	return hal.Meta{CsumValid: true}
 }
 
+// enterTunnel replaces g.headers, which describe a datagram, by those of the packet in it.
+// Its copies stay out of the frame of Reset.
+//
+//go:noinline
+func (g *segments) enterTunnel(first []byte, size int, m hal.Meta) (err error) {
+	g.outer = g.headers
+	g.headers, err = parseInner(first, size, &g.outer, m)
+	return err
+}
+
 // parseInner is checkGSOHeaders for the packet in the datagram that outer describes. The offsets of
 // the result count from the outer packet's first byte.
 //

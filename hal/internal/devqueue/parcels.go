@@ -47,7 +47,7 @@ func (k *parcels) pack(fs []hal.Frame, p hal.Parcel) (int, error) {
 	}
 	k.held[i].parcel = p
 	first := p.Pieces(k.pieces[:0])[0]
-	fs[0] = hal.NewFrame(first, 0, len(first), parcelRef|uint64(i))
+	fs[0].Lend(first, 0, len(first), parcelRef|uint64(i))
 	return 1, nil
 }
 

@@ -72,7 +72,7 @@ func (q *TxQueue) Alloc(fs []hal.Frame, size int) (int, error) {
 	if !ok {
 		return 0, nil
 	}
-	fs[0] = hal.NewFrame(buf[q.header:], Headroom, size, uint64(ref)|tag)
+	fs[0].Lend(buf[q.header:], Headroom, size, uint64(ref)|tag)
 	return 1, nil
 }
 

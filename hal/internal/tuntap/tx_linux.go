@@ -37,14 +37,12 @@ func (q *TxQueue) Tx(fs []hal.Frame) (int, error) {
 	if fd < 0 {
 		return 0, hal.ErrClosed
 	}
-	packets, bytes, i := 0, 0, 0
-	defer func() { q.Count(packets, bytes) }()
+	i := 0
 	for i < len(fs) && q.unread.admit(fd) {
 		why, err := q.send(fd, &fs[i])
 		switch err {
 		case nil:
-			packets++
-			bytes += q.Len(&fs[i])
+			q.Count(1, q.Len(&fs[i]))
 			fallthrough
 		case errResolved:
 			q.Free(fs[i : i+1])
@@ -113,15 +111,18 @@ func (q *TxQueue) writePieces(fd int, pieces [][]byte) error {
 
 // write writes the result of Bytes.
 func (q *TxQueue) write(fd int, b []byte) error {
-	if q.format.Ethernet != nil {
-		// The virtio-net header moves into the place of the Ethernet header, which saves a writev.
-		// The frame must be restored, because the caller retries it if the descriptor is full.
-		virtio, ethernet := b[:q.format.Header], (*[hal.EthernetHeaderLen]byte)(b[q.format.Header:])
-		defer func(was [hal.EthernetHeaderLen]byte) { *ethernet = was }(*ethernet)
-		shiftOffsets(virtio, -hal.EthernetHeaderLen)
-		b = b[hal.EthernetHeaderLen:]
-		copy(b, virtio)
+	if q.format.Ethernet == nil {
+		_, err := uninterrupted(rawcall.Write, fd, b)
+		return err
 	}
+	// The virtio-net header moves into the place of the Ethernet header, which saves a writev.
+	// The frame must be restored, because the caller retries it if the descriptor is full.
+	virtio, ethernet := b[:q.format.Header], (*[hal.EthernetHeaderLen]byte)(b[q.format.Header:])
+	was := *ethernet
+	shiftOffsets(virtio, -hal.EthernetHeaderLen)
+	b = b[hal.EthernetHeaderLen:]
+	copy(b, virtio)
 	_, err := uninterrupted(rawcall.Write, fd, b)
+	*ethernet = was
 	return err
 }

@@ -19,10 +19,20 @@ import (
 // peerVariable gives a child process the path of the peer's namespace.
 const peerVariable = "RINGTAIL_TEST_PEER"
 
-// Each device runs in a child process, because a host on the kernel's addresses needs all its
-// threads in the program's namespace.
 func TestRealDevices(t *testing.T) {
 	testenv.FullOnly(t, "a comparison of five devices")
+	onEachDevice(t, func(t *testing.T, config ringtail.Config, peer string) {
+		inPeer := func(f func() error) error { return netlab.DoIn(peer, f) }
+		linux := api.New(transporttest.Place(kernel.New(), inPeer), api.Config{})
+		t.Cleanup(func() { linux.Exit() })
+		compare(t, testbed{program: open(t, config), peer: linux})
+	})
+}
+
+// onEachDevice runs a test with the configuration of each device, and the path of the peer's namespace.
+// It runs in a child process, because a host on the kernel's addresses needs all its threads in the
+// program's namespace.
+func onEachDevice(t *testing.T, test func(t *testing.T, config ringtail.Config, peer string)) {
 	t.Parallel()
 	peer := os.Getenv(peerVariable)
 	for _, device := range []struct {
@@ -42,10 +52,7 @@ func TestRealDevices(t *testing.T) {
 				runInLab(t, device.config)
 				return
 			}
-			inPeer := func(f func() error) error { return netlab.DoIn(peer, f) }
-			linux := api.New(transporttest.Place(kernel.New(), inPeer), api.Config{})
-			t.Cleanup(func() { linux.Exit() })
-			compare(t, testbed{program: open(t, device.config), peer: linux})
+			test(t, device.config, peer)
 		})
 	}
 }

@@ -7,4 +7,6 @@
 //
 // A failure prints its sequence, which can be added to the list of regressions. The sequences avoid
 // the differences that docs/reference/differences.md lists, and calls that race with a packet.
+//
+// The package also measures how much of a goroutine's stack a write needs on each real device.
 package devices
