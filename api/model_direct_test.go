@@ -6,6 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/ringtail-net/ringtail/api"
+	"github.com/ringtail-net/ringtail/internal/base/friend"
 	"github.com/ringtail-net/ringtail/internal/contract/direct"
 )
 
@@ -73,7 +74,7 @@ type spy struct {
 
 // spyOn gives a new queue its spy.
 func (h *modelHost) spyOn(qd api.QD) {
-	h.lib.WrapStream(qd, func(s direct.Stream) direct.Stream {
+	friend.Of(h.lib.Net()).WrapStream(qd, func(s direct.Stream) direct.Stream {
 		if h.sockets[s] {
 			h.seen[reusedSockets]++
 		}
