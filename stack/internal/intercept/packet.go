@@ -27,10 +27,15 @@ func sourceOnly(id stack.TransportEndpointID) stack.TransportEndpointID {
 func emptyPacket(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, nic tcpip.NICID) *stack.PacketBuffer {
 	u := make(header.UDP, header.UDPMinimumSize)
 	u.Encode(&header.UDPFields{SrcPort: gv.RemotePort(id), DstPort: gv.LocalPort(id), Length: header.UDPMinimumSize})
-	ip := ipHeader(transport, id, uint16(len(u)))
-	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(append(ip, u...))})
+	return packetWithHeader(transport, id, nic, u)
+}
+
+// packetWithHeader makes up a received packet that has the transport header l4, and no payload.
+func packetWithHeader(transport tcpip.TransportProtocolNumber, id stack.TransportEndpointID, nic tcpip.NICID, l4 []byte) *stack.PacketBuffer {
+	ip := ipHeader(transport, id, uint16(len(l4)))
+	pkt := stack.NewPacketBuffer(stack.PacketBufferOptions{Payload: buffer.MakeWithData(append(ip, l4...))})
 	pkt.NetworkHeader().Consume(len(ip))
-	pkt.TransportHeader().Consume(len(u))
+	pkt.TransportHeader().Consume(len(l4))
 	pkt.NICID = nic
 	pkt.NetworkProtocolNumber = gv.ProtocolOf(gv.LocalAddress(id))
 	pkt.TransportProtocolNumber = transport
