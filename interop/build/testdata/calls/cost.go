@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ringtail-net/ringtail/internal/testutil/stackdepth"
 	"golang.org/x/sys/unix"
 )
 
@@ -83,6 +84,26 @@ func allocations() {
 		must(u.WriteToUDPAddrPort(buf, from))
 		must(sender.Read(buf))
 	})
+}
+
+// depth reports whether the response of a DNS server needs little goroutine stack, with the frames of
+// package net and of the overlay. It writes the figure to standard error.
+func depth() {
+	u := must(net.ListenUDP("udp4", &net.UDPAddr{Port: 53}))
+	defer u.Close()
+	client := dialByKernel(unix.SOCK_DGRAM, self, 53)
+	defer client.Close()
+	p, to := make([]byte, 100), client.LocalAddr().(*net.UDPAddr)
+	source := unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: self.As4()})
+	must(u.WriteTo(p, to))
+	must(client.Read(p)) // the neighbor is known
+	need := stackdepth.Of(func() {
+		time.Sleep(time.Millisecond) // a burst would defer the doorbell
+		_, _, err := u.WriteMsgUDP(p, source, to)
+		must(0, err)
+	})
+	fmt.Println("a datagram needs little stack:", need <= 2000 || runtime.GOARCH != "amd64")
+	fmt.Fprintln(os.Stderr, "a datagram needs", need, "bytes of stack")
 }
 
 // heapOfEach reports whether each of many calls of f adds at most limit bytes to the heap. It writes

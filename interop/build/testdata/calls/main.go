@@ -27,7 +27,7 @@ func must[T any](v T, err error) T {
 
 func main() {
 	time.AfterFunc(time.Minute, func() { panic("a call hangs") })
-	for _, f := range []func(){listenByKernel, unboundSockets, polls, interfaces, streamCalls, closedAndLate, ports, datagrams, multicast, copies, allocations, memory} {
+	for _, f := range []func(){listenByKernel, unboundSockets, polls, interfaces, streamCalls, closedAndLate, ports, datagrams, multicast, copies, allocations, depth, memory} {
 		func() {
 			defer func() {
 				if failure := recover(); failure != nil {
