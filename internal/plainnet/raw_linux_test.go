@@ -384,6 +384,23 @@ func TestBatchReturnsAllQueuedDatagrams(t *testing.T) {
 	})
 }
 
+func TestBatchLeavesAnErrorToTheNextRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := connect(t, newHost(t), "udp")
+		local, _ := client.Addrs()
+		must(server.Send([]byte("a"), nil, addrPortOf(local)))
+		server.Close()
+		wantRecv(t, client, 1, unix.MSG_PEEK, "a") // keeps the datagram in front of the error
+		send(client, "refused")
+		batch := make([]mmsghdr, 2)
+		if n, err := call(client, unix.SYS_RECVMMSG, pointer(&batch[0]), number(len(batch))); n != 1 || err != nil {
+			t.Errorf("recvmmsg returned %d, %v", n, err)
+		}
+		_, err := recv(client, make([]byte, 1), 0)
+		wantError(t, "the next recv", err, unix.ECONNREFUSED)
+	})
+}
+
 func TestRawWriteFailsWithErrorNumbers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t)
