@@ -68,10 +68,10 @@ const (
 
 // write is like Conn.Write, but sends a datagram.
 func (c *PacketConn) write(p []byte, to netip.AddrPort, from netip.Addr, kind writeKind) (int, error) {
-	if c.likeGonet && kind == toAddress {
-		to = netip.AddrPortFrom(to.Addr().WithZone(""), to.Port())
-	}
 	isValid := kind == toPeer || !c.connected && to.IsValid()
+	if c.likeGonet && kind == toAddress {
+		to, isValid = netip.AddrPortFrom(to.Addr().WithZone(""), to.Port()), to.IsValid()
+	}
 	if isValid && c.direct != nil && !c.deadlines.write.expired.Load() && !c.closed.Load() {
 		when := direct.Now
 		if c.s.lib.direct.IsGathering() {

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"unique"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/hal"
@@ -132,8 +133,11 @@ func (d *kernelDevice) Join(j sharedaddr.Joiner) error                  { return
 func (d *kernelDevice) KernelInterface() int                            { return 2 }
 func (d *kernelDevice) SetPorts([]netip.AddrPort) error                 { return nil }
 func (d *kernelDevice) Known(sharedaddr.Client) (sharedaddr.Path, bool) { return d.path, true }
-func (d *kernelDevice) Use(sharedaddr.Client) (sharedaddr.Path, bool)   { return d.path, true }
 func (d *kernelDevice) Find(sharedaddr.Client) (sharedaddr.Path, error) { return d.path, nil }
+
+func (d *kernelDevice) Use(sharedaddr.Client) (_ unique.Handle[sharedaddr.Path], isStale, ok bool) {
+	return unique.Make(d.path), d.path.Stale, true
+}
 
 func (d *kernelDevice) Follow(changed func(*sharedaddr.Network)) (stop func()) {
 	changed(&sharedaddr.Network{

@@ -50,6 +50,9 @@ type clientKey struct {
 	is4         bool
 }
 
+// keyOf keeps its copies of the addresses out of the frame of routes.Use.
+//
+//go:noinline
 func keyOf(c *sharedaddr.Client) clientKey {
 	return clientKey{c.Peer.As16(), c.Port.At.Addr().As16(), c.Port.At.Port(), c.Port.Proto, c.Peer.Is4()}
 }

@@ -3,6 +3,7 @@ package sharedaddr
 import (
 	"errors"
 	"net/netip"
+	"unique"
 )
 
 // A Client is a peer of one of the host's ports. Its addresses have no zones, and IPv4 addresses are
@@ -52,7 +53,10 @@ type Routes interface {
 
 	// Use is Known for a client to which packets are being sent. If there is no answer, or if the answer
 	// is stale or soon will be, Use also has the kernel asked in the background.
-	Use(Client) (_ Path, ok bool)
+	//
+	// The goroutine of each datagram calls Use, so the answer is a handle, which needs less stack than
+	// a Path. isStale replaces its field Stale.
+	Use(Client) (_ unique.Handle[Path], isStale, ok bool)
 
 	// Find returns a path that is not stale. It asks the kernel if it has to, which may block, so a
 	// core must not call it. The error is ErrBusy, or an error of netlink.

@@ -78,11 +78,11 @@ func (s *socket) isForHost(half *datagramHalf, op *api.Op) bool {
 	case op.Kind != api.KindWrite || half.onlyQueues.Load():
 		return false
 	case op.Batch == nil:
-		return s.t.ports.hostSends(half.at, netip.Addr{}, op.Addr.Addr())
+		return s.t.ports.hostSends(&half.at, netip.Addr{}, op.Addr.Addr())
 	}
 	for i := range op.Batch {
 		m := &op.Batch[i]
-		if !s.t.ports.hostSends(half.at, m.Local, m.Addr.Addr()) {
+		if !s.t.ports.hostSends(&half.at, m.Local, m.Addr.Addr()) {
 			return false
 		}
 	}
@@ -94,7 +94,7 @@ var _ direct.PacketSocket = (*socket)(nil)
 // WriteTo implements direct.PacketSocket.
 func (s *socket) WriteTo(p []byte, to netip.AddrPort, from netip.Addr, when direct.When) bool {
 	half := s.udp.half.Load()
-	if half == nil || half.onlyQueues.Load() || !s.t.ports.hostSends(half.at, from, to.Addr()) {
+	if half == nil || half.onlyQueues.Load() || !s.t.ports.hostSends(&half.at, from, to.Addr()) {
 		return false
 	}
 	return half.direct.WriteTo(p, to, from, when)

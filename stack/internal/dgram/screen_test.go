@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"unique"
 
 	"github.com/ringtail-net/ringtail/api"
 	"github.com/ringtail-net/ringtail/internal/contract/sharedaddr"
@@ -13,7 +14,8 @@ import (
 // busyRoutes know no client, and have used up their requests to the kernel.
 type busyRoutes struct{ sharedaddr.Routes }
 
-func (busyRoutes) Use(sharedaddr.Client) (_ sharedaddr.Path, ok bool)   { return }
+func (busyRoutes) Use(sharedaddr.Client) (_ unique.Handle[sharedaddr.Path], isStale, ok bool) { return }
+
 func (busyRoutes) Known(sharedaddr.Client) (_ sharedaddr.Path, ok bool) { return }
 
 func (busyRoutes) Find(sharedaddr.Client) (sharedaddr.Path, error) {
