@@ -22,7 +22,9 @@ func modeOf(c *Config) loop.Mode {
 		return m
 	}
 	m.Defers = !c.Foreign && !c.Forward && !c.Prompt
-	m.CallsPark = !c.BlockThread // where a switch of goroutines is one of threads
+	// BlockThread is for goroutines that are locked to their threads. They lead, since parking
+	// would cost them a switch of threads.
+	m.CallsPark = !c.BlockThread
 	m.ReceivesFirst = true
 	for _, i := range c.Interfaces {
 		rx, _, _ := i.Device.Queue(0) // the loop reports an error

@@ -21,7 +21,8 @@ const (
 	// checkInterval limits how often the load is read, which takes the scheduler's lock.
 	// Every running goroutine may be polling, so each waits one interval for each of them.
 	checkInterval = 20 * time.Microsecond
-	// yieldInterval is the longest time without a yield if no P is idle. Go's timers run only then.
+	// yieldInterval is the longest time without a yield if no P is idle. Go runs a busy P's
+	// timers only between two goroutines, so they may be waiting for that yield.
 	yieldInterval = time.Millisecond
 )
 
