@@ -23,7 +23,7 @@ type Message struct {
 	// to send. Sending a received message back therefore replies from the address that the peer
 	// used. The zero value lets the transport choose the source, as [PacketConn] describes; in a
 	// received message, it means that the destination was a multicast group. Only UDP uses Local,
-	// and a connected socket always sends from its own address.
+	// and only together with Addr.
 	Local netip.Addr
 
 	N         int  // result: the number of bytes moved to or from Buffers
