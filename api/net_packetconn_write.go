@@ -28,7 +28,9 @@ func (c *PacketConn) WriteTo(p []byte, addr net.Addr) (int, error) {
 }
 
 // WriteToUDP is WriteTo for a *net.UDPAddr.
-func (c *PacketConn) WriteToUDP(p []byte, addr *net.UDPAddr) (int, error) { return c.WriteTo(p, addr) }
+func (c *PacketConn) WriteToUDP(p []byte, addr *net.UDPAddr) (int, error) {
+	return c.write(p, c.udpDestination(addr), netip.Addr{}, toAddress) // WriteTo would move addr to the heap
+}
 
 // WriteToUDPAddrPort is WriteTo without allocating the address.
 func (c *PacketConn) WriteToUDPAddrPort(p []byte, addr netip.AddrPort) (int, error) {
@@ -44,17 +46,22 @@ func (c *PacketConn) WriteToFrom(p []byte, to netip.AddrPort, from netip.Addr) (
 // destination converts the address of WriteTo.
 func (c *PacketConn) destination(addr net.Addr) (netip.AddrPort, error) {
 	if udp, ok := addr.(*net.UDPAddr); ok {
-		to := unmap(udp.AddrPort())
-		if udp != nil && len(udp.IP) == 0 { // an empty IP means this host, as in package net
-			to = unspecified(c.s.net, to.Port(), listening)[0]
-		}
-		return to, nil
+		return c.udpDestination(udp), nil
 	}
 	to, ok := addrPort(addr)
 	if !ok {
 		return to, opError("write", "", c.network, c.local, addr, verbatim{syscall.EINVAL})
 	}
 	return to, nil
+}
+
+// udpDestination converts the address of WriteToUDP, which may be nil.
+func (c *PacketConn) udpDestination(addr *net.UDPAddr) netip.AddrPort {
+	to := unmap(addr.AddrPort())
+	if addr != nil && len(addr.IP) == 0 { // an empty IP means this host, as in package net
+		return unspecified(c.s.net, to.Port(), listening)[0]
+	}
+	return to
 }
 
 // A writeKind tells which addresses the program has passed to a write.

@@ -183,3 +183,17 @@ func TestBatchesAllocateNothing(t *testing.T) {
 		}
 	}
 }
+
+// A caller that builds the address for each write can keep it on its stack.
+func TestWriteToUDPAllocatesNothing(t *testing.T) {
+	if testenv.Race {
+		t.Skip("pools are not deterministic under the race detector")
+	}
+	l := api.New(&stub{}, api.Config{})
+	defer l.Exit()
+	c := must1(l.Net().ListenPacket("udp", ":7")).(*api.PacketConn)
+	p, ip := make([]byte, 10), net.IPv4(10, 0, 0, 2)
+	if n := testing.AllocsPerRun(100, func() { must1(c.WriteToUDP(p, &net.UDPAddr{IP: ip, Port: 7})) }); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
