@@ -105,6 +105,14 @@ func (q *FairQueue[T]) Victim() *T {
 	return q.bySize[q.most-1].First().entries.First()
 }
 
+// Oldest returns the oldest entry of a peer, or nil if it has none.
+func (q *FairQueue[T]) Oldest(peer netip.Addr) *T {
+	if h := q.byPeer[keyOf(peer)]; h != nil {
+		return h.entries.First()
+	}
+	return nil
+}
+
 // IsBelowShare reports whether a peer would have no more entries than the victim's peer, if it took
 // the place of the [FairQueue.Victim].
 func (q *FairQueue[T]) IsBelowShare(peer netip.Addr) bool {
