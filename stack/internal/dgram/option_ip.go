@@ -19,7 +19,11 @@ type ipOptions struct {
 	multicastLoop bool
 }
 
-var defaultIPOptions = ipOptions{mode: optiontable.MTUWant, multicastTTL: 1, multicastLoop: true}
+// defaultIPOptions returns the options of a new endpoint. Only UDP loops multicast back, so a ping to
+// a group gets no reply from this host, as in wireguard-go's netstack.
+func defaultIPOptions(ep tcpip.Endpoint) ipOptions {
+	return ipOptions{mode: optiontable.MTUWant, multicastTTL: 1, multicastLoop: ep.SocketOptions().GetMulticastLoop()}
+}
 
 // mtuRules holds the rule of each mode, as in Linux's net/ip.h. QUIC asks for MTUProbe and DNS
 // servers for MTUOmit, so that a forged ICMP message can neither stop their datagrams nor make
