@@ -30,7 +30,7 @@ func completeInner(packet []byte, m hal.Meta) hal.Meta {
 	return hal.Meta{CsumValid: true}
 }
 
-// enterTunnel replaces g.headers, which describe a datagram, by those of the packet in it.
+// enterTunnel makes g.headers describe the inner packet instead of the outer datagram.
 // Its copies stay out of the frame of Reset.
 //
 //go:noinline

@@ -49,7 +49,7 @@ func (r *loadReader) read() load {
 	return load{r[0].Value.Uint64(), r[1].Value.Uint64(), r[2].Value.Uint64()}
 }
 
-// Runnable returns about how many goroutines wait for a CPU, other than those of [AddSpacers].
+// Runnable returns about how many goroutines wait for a CPU, not counting spacers ([AddSpacers]).
 func Runnable() int64 { return max(int64(new(loadReader).read().runnable)-spacers.Load(), 0) }
 
 // AwaitCollector waits while the garbage collector blocks the goroutines that allocate, which it
